@@ -1,13 +1,13 @@
 // Finds the discouraged words of docs/words.md in everything that people read: documentation, schema descriptions, comments and strings,
-// and those of its last line in identifiers and JSON keys.
+// those of its second table only in what users read, and those of its last line in identifiers and JSON keys.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
 const list = 'docs/words.md';
 
-const rows = [...readFileSync(list, 'utf8').matchAll(/^\| (.+?) \| (.+?) \|$/gm)].slice(1);
-const advice = new Map(rows.flatMap(([, words = '', instead = '']) => words.split(', ').map((word) => [word, instead] as const)));
-const pattern = new RegExp(`\\b(${[...advice.keys()].sort((a, b) => b.length - a.length).join('|')})\\b`, 'gi');
+const [inAll = new Map(), forUsers = new Map()] = readFileSync(list, 'utf8').split('| not | but |').slice(1).map(adviceOf);
+const advice = new Map([...inAll, ...forUsers]);
+const [pattern, usersPattern] = [patternOf(inAll), patternOf(forUsers)];
 
 const inNames = new Set(/^Not in identifiers or JSON keys: (.+)\.$/m.exec(readFileSync(list, 'utf8'))?.[1]?.split(', '));
 
@@ -24,7 +24,7 @@ for (const file of files.split('\n')) {
   const text = file.endsWith('.md') ? withoutCodeBlocks(readFileSync(file, 'utf8')) : readFileSync(file, 'utf8');
   if (text.includes('Do not edit.')) continue;
   text.split('\n').forEach((line, at) => {
-    for (const [word] of proseOf(file, line).matchAll(pattern)) {
+    for (const [word] of [...proseOf(file, line).matchAll(pattern), ...usersTextOf(file, line).matchAll(usersPattern)]) {
       found++;
       process.stdout.write(`${file}:${at + 1}: "${word}": write ${advice.get(word.toLowerCase())}\n`);
     }
@@ -38,6 +38,25 @@ for (const file of files.split('\n')) {
 if (found > 0) {
   process.stdout.write(`${found} discouraged words; ${list} has the list\n`);
   process.exitCode = 1;
+}
+
+/** Returns the advice of a table, by discouraged word. */
+function adviceOf(table: string): Map<string, string> {
+  const rows = [...table.matchAll(/^\| (.+?) \| (.+?) \|$/gm)];
+  return new Map(rows.flatMap(([, words = '', instead = '']) => words.split(', ').map((word) => [word, instead] as const)));
+}
+
+function patternOf(words: ReadonlyMap<string, string>): RegExp {
+  return new RegExp(`\\b(${[...words.keys()].sort((a, b) => b.length - a.length).join('|')})\\b`, 'gi');
+}
+
+/** Returns the part of a line that users read: their pages, descriptions in schemas, and the texts of the programs. */
+function usersTextOf(file: string, line: string): string {
+  if (/^(README|docs\/(getting-started|concepts|guides|reference)\/|schemas\/[\w-]+\.json)/.test(file)) return proseOf(file, line);
+  if (!/^(src|agent|controller|mesh-agent)\/.*\.ts$/.test(file) || /\.(test|conformance)\.|\/testing\//.test(file)) return '';
+  if (/^\s*(\/\/|\/?\*)/.test(line)) return '';
+  const [_comment, ...texts] = proseOf(file, line).split('\n');
+  return texts.join('\n').replaceAll(/\$\{.*?\}/g, '');
 }
 
 /** Code blocks show the output of programs, whose texts are checked in the code. Line numbers stay the same. */

@@ -40,7 +40,7 @@ test('a drained app gets its pre_stop call, and is stopped after its answer', ()
     bed.host.connections.clear();
     await bed.clock.until(() => calls(bed) === 1, 10_000, 'the call');
     await bed.clock.advance(8000);
-    assert.equal(stops(bed), 0, 'it has not answered yet');
+    assert.equal(stops(bed), 0, 'it has not responded yet');
     await bed.untilState('web-0', 'gone', 10_000);
     assert.deepEqual(bed.host.called, ['web-0 /bye']);
     assert.equal(stops(bed), 1);
@@ -70,7 +70,7 @@ test('an app whose pre_stop call times out, fails or is refused is still stopped
     const cases = [
       {
         hook: { status: 200, afterMs: 60_000 },
-        problem: 'POST /bye: no answer within 20000 ms',
+        problem: 'POST /bye: no response within 20000 ms',
       },
       { hook: { status: 500, afterMs: 0 }, problem: 'POST /bye: it answered 500' },
     ];
@@ -94,7 +94,7 @@ test('an app whose pre_stop call times out, fails or is refused is still stopped
     }
   }));
 
-test('a restarted agent repeats only the pre_stop calls that were not answered', () =>
+test('a restarted agent repeats only the pre_stop calls that were not responded', () =>
   withBed(async (bed) => {
     await start(bed, hook);
     bed.host.hook = () => ({ status: 200, afterMs: 10_000 });

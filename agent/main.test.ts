@@ -77,7 +77,7 @@ test('a wrong endpoint is reported within seconds, with its address and the erro
   const config = await configFile('astray');
   await writeFile(config, (await readFile(config, 'utf8')).replace(/endpoints = .*/, 'endpoints = ["http://127.0.0.1:1"]'));
   const { child, stderr, ended } = program('--config', config);
-  const line = await waitFor('the word', () => /^.*has not answered for 2 s.*$/m.exec(stderr())?.[0]);
+  const line = await waitFor('the word', () => /^.*has not responded for 2 s.*$/m.exec(stderr())?.[0]);
   assert.match(line, /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*could not reach the store \(connect ECONNREFUSED 127\.0\.0\.1:1\)/);
   assert.match(stderr(), /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*started; reading the store/);
   child.kill('SIGTERM');

@@ -269,7 +269,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
       keepLogs: logs.keep.bind(logs),
     };
   } catch (error) {
-    log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');
+    log.error({ err: error }, 'could not serve the API: users cannot read logs or use other functions here');
     logs.close();
     return images;
   }

@@ -127,7 +127,7 @@ test('services that wait for each other block neither the shutdown nor the boot'
     await until(bed, ['a-0', 'b-0'], 400_000);
   }));
 
-test('a shutdown ends also if Docker does not answer', () =>
+test('a shutdown ends even if Docker does not respond', () =>
   withBed(async (bed) => {
     const run = await begin(bed, { web: {} });
     bed.host.docker.up = false;

@@ -1,4 +1,4 @@
-// Measures how many templates of a catalogue `app install --dry-run --allow-host-access` accepts, on a simulated cluster. Starts nothing,
+// Measures how many templates of a catalog `app install --dry-run --allow-host-access` accepts, on a simulated cluster. Starts nothing,
 // and its registry has every image. A required variable gets a value, as from a user.
 import { execFileSync } from 'node:child_process';
 import { asPhotonError } from '#model/core/errors.ts';

@@ -261,7 +261,7 @@ test('lost answers do not cause duplicate instances', async () => {
   await bed.close();
 });
 
-test('a service with an invalid record keeps its instances, also after a restart of the controller', async () => {
+test('a service with an invalid record keeps its instances, even after a restart of the controller', async () => {
   const bed = new Bed();
   await bed.meta();
   await bed.nodes('a');

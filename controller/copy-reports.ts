@@ -1,6 +1,6 @@
 // Copies the reports of agents into the records of nodes and instances, and shows the result to the next plan at once.
 // Guarantees: writes many copies in few transactions, each guarded by the revision of its record; a copy that fails is planned again.
-// The copies of one node stay within the size of its share, also if one small report changes many records.
+// The copies of one node stay within the size of its share, even if one small report changes many records.
 import type { Change } from '#store/follow.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
 import { planReports } from '#plan/reports/reports.ts';

@@ -1,4 +1,4 @@
-// The dashboard's table of advice, against the catalogue of reasons.
+// The dashboard's table of advice, against the catalog of reasons.
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';

@@ -297,7 +297,7 @@ describe('discovery', () => {
     await use('credit-1', b?.mesh, reasonFields(reasonOf('probe_failed', { problem: 'GET / answered 503' })));
     await mesh.start();
     for (let n = 0; n < 10; n++) assert.equal(await get(), 'credit-0');
-    await use('credit-1', b?.mesh, reasonFields(reasonOf('probe_failed', { problem: 'no answer within 2000 ms', timeout_ms: 2000 })));
+    await use('credit-1', b?.mesh, reasonFields(reasonOf('probe_failed', { problem: 'no response within 2000 ms', timeout_ms: 2000 })));
     await use('credit-0', a?.mesh, { reason: 'probe_failed' });
     await waitFor('the slow instance', async () => (await get()) === 'credit-1');
     await use('credit-1', b?.mesh, { reason: 'probe_failed' });

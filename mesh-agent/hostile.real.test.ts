@@ -90,7 +90,7 @@ async function callEcho(): Promise<string> {
 async function callDirectly(): Promise<string> {
   const socket = connectTls({ port: doors.mesh, host: '127.0.0.1', secureContext: stranger, rejectUnauthorized: false });
   socket.write('GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n');
-  return /ok$/.exec((await socket.toArray()).join(''))?.[0] ?? 'no answer';
+  return /ok$/.exec((await socket.toArray()).join(''))?.[0] ?? 'no response';
 }
 
 /** What must hold after each attack. */

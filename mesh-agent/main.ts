@@ -39,7 +39,7 @@ const usage = `Usage: photoncloud-mesh-agent --config FILE|DIR [options]
   --state-dir DIR               save known records for restarts without the store
   --pin-dir DIR                 save there that the store uses TLS; default: the state directory
   --admin unix:PATH             admin socket
-  --names-port PORT             port for calls by name; the packet filter sends them and all DNS queries there
+  --names-port PORT             port for calls by name; the firewall sends them and all DNS queries there
   --service-range CIDR          virtual addresses of the services; the first one answers DNS queries
   --health-listen ADDR:PORT     address of /healthz, /readyz and /metrics
   --log-level LEVEL             debug, info (default), warn or error

@@ -122,7 +122,7 @@ describe('through the control port', { concurrency: true }, () => {
 
   it('curl over HTTP/2 to an app without HTTP/2: an error at once', async () => {
     const text = await run('curl', ['-sS', '--http2-prior-knowledge', '-H', 'Host: web', `${proxy()}/a`]);
-    assert.match(text, /the server answers in HTTP\/1, not in HTTP\/2\n$/);
+    assert.match(text, /the server responds in HTTP\/1, not in HTTP\/2\n$/);
   });
 
   it('nghttp', async () => {

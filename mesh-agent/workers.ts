@@ -162,7 +162,7 @@ export class Workers implements Serving {
     this.#running.delete(index);
     if (this.#stopping) return;
     this.#startLater(index);
-    this.#options.log.error({ worker: index, ...how }, 'a process of the mesh agent ended and will be restarted');
+    this.#options.log.error({ worker: index, ...how }, 'a process of the mesh agent exited and will be restarted');
   }
 
   #startLater(index: number): void {

@@ -27,7 +27,7 @@ const registries = new RegistryClient();
 /** Characters of all paths of one image. */
 const longestVolumes = 4096;
 
-/** Without `stack`, the repository is a catalogue. */
+/** Without `stack`, the repository is a catalog. */
 export async function answerGit(source: GitSource, stack: string | undefined, upgrade: IncomingMessage): Promise<void> {
   await source.repositories.admit();
   await answerChannel(upgrade, async (text, send, signal) => {

@@ -35,7 +35,7 @@ export class PeopleAccess {
   async ready(): Promise<void> {
     const { ready } = (this.#mirror ??= this.#follow());
     await new Promise<void>((resolve, reject) => {
-      const unknown = new PhotonError('store_timeout', 'the policies of the cluster are unknown: the store does not answer');
+      const unknown = new PhotonError('store_timeout', 'the policies of the cluster are unknown: the store does not respond');
       void ready.then(resolve, reject).finally(systemClock.deadline(storeMs, () => reject(unknown)));
     });
     if (!this.#meta) throw new PhotonError('invalid_record', 'the policies of the cluster are unknown: its record is missing or invalid');

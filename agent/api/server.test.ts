@@ -237,7 +237,7 @@ test('an open request ends when the certificate is no longer listed, as after th
   const reading = readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal });
   assert.deepEqual((await reading.next()).value, [{ live: true }]);
   await own.close();
-  await assert.rejects(reading.next(), refused('api_unreachable', /no answer/));
+  await assert.rejects(reading.next(), refused('api_unreachable', /no response/));
   await assert.rejects(first(own, 1), refused('api_denied', /401/));
 });
 
@@ -333,7 +333,7 @@ test('a client searches for data and projects only if the policy of the node all
   for (const path of paths) await assert.rejects(ask(path), refused('policy_refused', /policy\.volumes/));
 });
 
-test('an image needs a policy without registries and signatures, a record in the audit, and its id', async (t) => {
+test('an image needs a policy without registries and signatures, a record in the audit log, and its id', async (t) => {
   const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
   const layer = Buffer.alloc(500_000);
   const config = Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }));

@@ -32,7 +32,7 @@ export function answerHistory(source: UsageSource, response: ServerResponse, que
   );
 }
 
-/** Sends the recent calls of each instance of a service. An instance whose sidecar does not answer is left out. */
+/** Sends the recent calls of each instance of a service. An instance whose sidecar does not respond is left out. */
 export function answerCalls(source: UsageSource, response: ServerResponse, service: string): Promise<void> {
   return answerLines(source, response, async () => {
     const sidecar = source.sidecarOf(service);

@@ -11,7 +11,7 @@ import type { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 
 export interface DrainsOptions {
   clock: Clock;
-  /** Counts the connections that pass the sidecar; undefined if it does not answer. */
+  /** Counts the connections that pass the sidecar; undefined if it does not respond. */
   inSidecar: (assignment: Assignment) => Promise<number | undefined>;
   localCalls: Pick<LocalCalls, 'counter'>;
   onChange: (name: string) => void;

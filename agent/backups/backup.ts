@@ -1,5 +1,5 @@
 // The task `backup`: saves the volumes of a slot, with a dump or between hooks.
-// Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, also after a failure. A snapshot is deleted
+// Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, even after a failure. A snapshot is deleted
 // only after a newer one was saved, which lacks no volume that has ever existed.
 import { chmod, lstat, open } from 'node:fs/promises';
 import { unusable } from '#agent/volumes/orders/copies.ts';

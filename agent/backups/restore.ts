@@ -167,7 +167,7 @@ async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): 
   if (own.dev !== parent.dev || !entry.isDirectory())
     throw unusable(
       source,
-      'a restore renames it, and it is a mount point or a link. Mount its disk at a directory above it, or use backup restore --as NAME and copy the files',
+      'a restore renames it, and it is a mount point or a symlink. Mount its disk at a directory above it, or use backup restore --as NAME and copy the files',
     );
   const point = await mountBelow(real);
   if (point !== undefined) throw unusable(source, `a restore renames it, and another file system is mounted at ${point}. Unmount that`);

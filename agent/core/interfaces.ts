@@ -104,7 +104,7 @@ export interface AgentInterfaces extends BasePorts {
   findCaddyUid?: () => Promise<number | undefined>;
   /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */
   prepareCaddyUser?: () => Promise<UserIds | undefined>;
-  /** Absent if the agent must leave the packet filter alone. */
+  /** Absent if the agent must leave the firewall alone. */
   packetFilter?: PacketFilter;
   sidecar: (socketPath: string) => SidecarAdmin;
   /** Absent if the sidecar runs as the agent's user. */
@@ -155,9 +155,9 @@ export interface FloatingNetwork {
 
 /** No call rejects. */
 export interface HostChecks {
-  /** Returns when the presented certificate expires; `none` if Caddy refused the handshake, undefined if it did not answer. */
+  /** Returns when the presented certificate expires; `none` if Caddy refused the handshake, undefined if it did not respond. */
   expiry(listen: string, host: string): Promise<number | 'none' | undefined>;
-  /** Resolves a host name; empty if it does not exist, undefined if the resolver does not answer. */
+  /** Resolves a host name; empty if it does not exist, undefined if the resolver does not respond. */
   addresses(host: string): Promise<string[] | undefined>;
 }
 

@@ -52,7 +52,7 @@ export async function scanHostKey(remote: GitRemote, signal: AbortSignal): Promi
   const script = 'for type in ed25519 ecdsa rsa; do ssh-keyscan -T 10 -t $type -p "$2" "$1" | grep -v "^#" && exit; done; ssh -V';
   const key = (await runGit({ script, args: [host, String(port)], server, signal })).split(/\s/).slice(1, 3).join(' ');
   if (isHostKey(key)) return key;
-  throw new PhotonError('git_unreachable', `could not read the host key of ${host}: no SSH server answers at port ${port}`);
+  throw new PhotonError('git_unreachable', `could not read the host key of ${host}: no SSH server responds at port ${port}`);
 }
 
 /** Returns the commit of a branch or a tag, by default that of the server's HEAD. Throws `not_found`. */

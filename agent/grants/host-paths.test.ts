@@ -70,7 +70,7 @@ test('a link that stays below its directory is followed, unless other users can 
   await assert.rejects(readEnvFile(join(app, 'current/env'), undefined), /is a symbolic link/);
 });
 
-test('`..` means what it means in a grant, also after a link', async () => {
+test('`..` means what it means in a grant, even after a link', async () => {
   const { app, host } = machine();
   symlinkSync(join(host, 'below'), join(app, 'link'));
   assert.equal((await found(`${app}/link/../cache`)).real, join(app, 'cache'));

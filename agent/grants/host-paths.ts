@@ -203,7 +203,7 @@ async function isDeviceLink(link: string, target: string): Promise<boolean> {
 
 function untrustedLink({ field }: PathUse, link: string, real: string): PhotonError {
   return new PhotonError('process_failed', `${field}: ${link} is a symbolic link that an app or another user may have made`, {
-    next: `If you made the link, name the real path in the service: ${real}. Otherwise remove the link, and check the apps that can write there`,
+    next: `If you created the symlink, name the real path in the service: ${real}. Otherwise remove the link, and check the apps that can write there`,
   });
 }
 

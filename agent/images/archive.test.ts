@@ -12,7 +12,7 @@ const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update
 const configOf = (...layers: Buffer[]): Buffer => Buffer.from(JSON.stringify({ rootfs: { diff_ids: layers.map(digestOf) } }));
 const [small, large] = [Buffer.from('abc'), Buffer.alloc(1024, 'x')];
 
-/** The parts arrive in pieces of five bytes. `written` has the archive, also after a failure. */
+/** The parts arrive in pieces of five bytes. `written` has the archive, even after a failure. */
 async function write(parts: Buffer[], written: Buffer[], change: { id?: string; sizes?: number[] } = {}): Promise<void> {
   const all = Buffer.concat(parts);
   async function* pieces(): AsyncGenerator<Buffer> {

@@ -35,7 +35,7 @@ async function withOldImage(scenario: (bed: Bed) => Promise<void>, config: Parti
   });
 }
 
-test('an image goes a week after its last container, also after a restart of the agent, and an event has its size', () =>
+test('an image goes a week after its last container, even after a restart of the agent, and an event has its size', () =>
   withOldImage(async (bed) => {
     bed.clock.jumpWall(6.9 * dayMs);
     await bed.clock.advance(2 * searchMs);
@@ -161,7 +161,7 @@ test('a pushed image that the state file lacks is kept like a new one, and anoth
     assert.equal(cleaner.view(true).unusedImage, undefined);
   }));
 
-test("another stack must pull an image that a stack's login has pulled, also after a logout and a restart of the agent", () =>
+test("another stack must pull an image that a stack's login has pulled, even after a logout and a restart of the agent", () =>
   withBed(async (bed) => {
     const image = 'registry.example/team/shop:1';
     const login = { username: 'anna', password: 'sesame' };

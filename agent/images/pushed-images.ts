@@ -1,5 +1,5 @@
 // The images that people or other nodes have sent to this node, and those that it has built.
-// Guarantees: each push is in the audit before its first byte is read. The engine is the only record of them, so an image that another
+// Guarantees: each push is in the audit log before its first byte is read. The engine is the only record of them, so an image that another
 // program removes is no longer reported. The cleaner knows each of them, and when it was last pushed.
 // An image that a stack has built stays private to it, unless a person sends all of its content.
 import type { PushRequest } from '#api/image-protocol.ts';
@@ -20,7 +20,7 @@ export interface PushedImagesOptions {
   /** Undefined if no enabled driver has images. */
   store: Pick<PushStore, 'adopt' | 'listPushed' | 'load'> | undefined;
   disk: () => Promise<DiskSpace | undefined>;
-  /** Writes to the audit, or throws. */
+  /** Writes to the audit log, or throws. */
   report: (report: PushReport) => Promise<void>;
 }
 

@@ -76,7 +76,7 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
       try {
         return (JSON.parse(answer.text) as unknown) ?? undefined;
       } catch (cause) {
-        throw new PhotonError('caddy_refused', 'could not read the configuration of Caddy: the answer is not JSON', {
+        throw new PhotonError('caddy_refused', 'could not read the configuration of Caddy: the response is not JSON', {
           where: admin,
           next: "Check caddy.admin in the agent's configuration",
           cause,

@@ -146,7 +146,7 @@ async function isRefused(
 }
 
 /**
- * Throws `invalid_argument` if the flags name another cluster or address than those of this node. A controller that does not answer is no
+ * Throws `invalid_argument` if the flags name another cluster or address than those of this node. A controller that does not respond is no
  * error: some machines run this command at each boot.
  */
 async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterfaces, { apis, fingerprint, ip }: JoinOptions): Promise<void> {

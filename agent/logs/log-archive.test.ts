@@ -44,7 +44,7 @@ test('the output of an instance that was created twice is one text, and a follow
 });
 
 test('output that can not be read is lost without an error; old and incomplete files are deleted', async () => {
-  await archive.keep(web('web-2'), () => Promise.reject(new Error('the engine does not answer')));
+  await archive.keep(web('web-2'), () => Promise.reject(new Error('the engine does not respond')));
   await archive.keep(web('web-3'), () => Promise.resolve(undefined));
   assert.deepEqual(await archive.list(['web-2']), []);
   writeFileSync(join(dir, `old~old-0~${clock.now()}.gz.tmp`), 'half');

@@ -58,7 +58,7 @@ export class LogArchive {
     try {
       await this.#turns.add(() => this.#write(pathOf, endedMs, read, late.signal), { signal: late.signal });
     } catch (thrown) {
-      log.warn({ err: thrown, instance: instanceId }, 'could not keep the output of an instance that is gone');
+      log.warn({ err: thrown, instance: instanceId }, 'could not keep the output of a removed instance');
       await rm(`${pathOf(endedMs)}.tmp`, { force: true }).catch(() => undefined);
     } finally {
       timer.cancel();

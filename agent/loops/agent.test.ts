@@ -391,7 +391,7 @@ test('an agent removes its own units without an assignment, but no units of othe
     assert.deepEqual(bed.units(), ['demo-node-2 running', 'other-node-1 running']);
   }));
 
-test('an invalid assignment freezes its instance, also after a restart of the agent', () =>
+test('an invalid assignment freezes its instance, even after a restart of the agent', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     const first = bed.run();
@@ -466,7 +466,7 @@ test("the node's certificate is renewed in time; an expired one is reported with
 
 for (const hasBridges of [true, false]) {
   const where = hasBridges ? 'its own address' : 'a published port if this machine does not have the bridge';
-  test(`a sidecar reaches a container at ${where}, also after a crash and a restart of the agent`, () =>
+  test(`a sidecar reaches a container at ${where}, even after a crash and a restart of the agent`, () =>
     withBed(async (bed) => {
       bed.host.docker.hasBridges = hasBridges;
       await bed.cluster('node-1');
@@ -618,7 +618,7 @@ test('with isolation per service, the first container of a service starts after 
     await bed.clock.until(isReported, 10_000, 'the condition');
   }));
 
-test('when another program removes all rules of the packet filter, the agent restores them at once, and its own writes cause no others', () =>
+test('when another program removes all rules of the firewall, the agent restores them at once, and its own writes cause no others', () =>
   withBed(async (bed) => {
     const { gate, packetFilter } = bed.host;
     await bed.cluster('node-1');
@@ -716,7 +716,7 @@ test('if a driver is off, instances that never started are gone at once; others 
     const second = bed.run('node-1', withoutDocker);
     await bed.assign('web-new');
     await bed.clock.until(async () => (await bed.instance('web-new'))?.reason_code === 'driver_off', 60_000, 'web-new says why');
-    // Also after a restart: the agent saves these facts on disk.
+    // Even after a restart: the agent saves these facts on disk.
     second.life.end();
     await bed.clock.advance(60_000);
     const third = bed.run('node-1', withoutDocker);

@@ -59,7 +59,7 @@ export interface ApplyContext {
   postStarts: PostStarts;
   marks: Marks;
   outputs: TaskOutputs;
-  /** Flags of the sidecars that depend on the packet filter. */
+  /** Flags of the sidecars that depend on the firewall. */
   sidecarNames: Map<string, { port: number; range: string }>;
   filter: FilterObserver;
   localTargets: LocalTargets;
@@ -176,7 +176,7 @@ function unitHandlers(context: ApplyContext) {
     pre_stop: ({ service, instance, unit, target }) => Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),
     stop_unit: ({ driver, unit, signal, timeoutS }) => engine(driver).stop(unit, signal, timeoutS),
     remove_unit: async ({ driver, unit, service, instance, stack }) => {
-      // Only once, also if the removal is repeated.
+      // Only once, even if the removal is repeated.
       if (!kept.has(unit)) await interfaces.keepLogs?.({ service, instanceId: instance, stack });
       kept.add(unit);
       await engine(driver).remove(unit);

@@ -10,7 +10,7 @@ import type { ImageTransfers } from '#agent/images/transfers.ts';
 export interface LoopInterfaces extends AgentInterfaces {
   /** The handlers of orders; without them, each order fails. */
   openHandlers?: (tools: OrderTools) => OrderHandlers;
-  /** Absent without a controller, which writes each push to the audit. */
+  /** Absent without a controller, which writes each push to the audit log. */
   pushed?: Pick<PushedImages, 'ids' | 'part'>;
   /** Creates the part that records the history. Absent without the API, through which users read it. */
   recordHistory?: (sidecars: RecorderOptions['sidecars']) => Part;

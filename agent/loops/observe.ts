@@ -39,7 +39,7 @@ interface RequestOptions<T> {
   ask: () => Promise<T>;
   /** Makes `answer` wait only briefly; called when a late answer has arrived. */
   onLate?: () => void;
-  /** Without `onLate`: called when the program answers again after it has hung. */
+  /** Without `onLate`: called when the program responds again after it has hung. */
   onBack?: () => void;
 }
 
@@ -56,7 +56,7 @@ class SingleRequest<T> {
 
   async answer(): Promise<Observed<T>> {
     const { clock, what, onBack, onLate } = this.#options;
-    const silence: Observed<T> = { known: false, reason: `${what} does not answer` };
+    const silence: Observed<T> = { known: false, reason: `${what} does not respond` };
     if (this.#open && !onLate) return silence;
     const late = this.#late;
     this.#late = undefined;
@@ -102,7 +102,7 @@ class LatestAnswer<T> {
 
   async answer(): Promise<Observed<T>> {
     const { clock, what } = this.#options;
-    const silence: Observed<T> = { known: false, reason: `${what} does not answer` };
+    const silence: Observed<T> = { known: false, reason: `${what} does not respond` };
     const hangs = this.#open !== undefined && clock.monotonic() - this.#askedAtMs >= sidecarPatienceMs;
     const open = (this.#open ??= this.#ask());
     if (hangs) return silence;
@@ -198,7 +198,7 @@ export class Observer {
     return { engines: Object.fromEntries(engines), alive, secondWriters, networks, processes, caddy, caddyFeatures: this.#caddyFeatures };
   }
 
-  /** Returns the warnings of all engines together; undefined if one of them does not answer. */
+  /** Returns the warnings of all engines together; undefined if one of them does not respond. */
   async engineWarnings(): Promise<EngineWarnings | undefined> {
     const answers = await Promise.all(this.#engines.map(({ info }) => info.answer()));
     const all = answers.flatMap((answer) => (answer.known ? answer.value : []));
@@ -206,7 +206,7 @@ export class Observer {
     return { liveRestore: all.every((one) => one.liveRestore), missingLimits: [...new Set(all.flatMap((one) => one.missingLimits))] };
   }
 
-  /** Counts the open inbound connections of an instance; undefined if its sidecar does not answer. */
+  /** Counts the open inbound connections of an instance; undefined if its sidecar does not respond. */
   inbound(socketPath: string, service: string, instanceId: string): Promise<number | undefined> {
     const asked = this.#sidecar(socketPath).admin.inboundConnections(service, instanceId);
     return within(this.#interfaces.clock, briefPatienceMs, asked, undefined);

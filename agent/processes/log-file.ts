@@ -1,5 +1,5 @@
 // The output of processes, in files with a size limit, and the times of its lines.
-// Guarantees: a position counts all bytes since the first one, also after a file was shortened. Readers get all lines in order, and learn
+// Guarantees: a position counts all bytes since the first one, even after a file was shortened. Readers get all lines in order, and learn
 // where lines are missing. A reader that is slow, or has stopped reading, affects neither the process nor other readers.
 // The caller must: call `look` about once a second while a process runs, and `forget` when its files are removed.
 import { createReadStream, createWriteStream, statSync, truncateSync } from 'node:fs';

@@ -130,9 +130,13 @@ export class TransientUnits {
     new Cgroups().requireControllers(name, run.spec);
     const script = this.#startScript(run);
     if (script.includes('\0') || Buffer.byteLength(script) > mostCredentialBytes)
-      throw new PhotonError('process_failed', `could not start ${name}: its command and its variables exceed 1 MiB, or have a zero byte`, {
-        next: 'Pass such values as files',
-      });
+      throw new PhotonError(
+        'process_failed',
+        `could not start ${name}: its command and its environment variables exceed 1 MiB, or have a zero byte`,
+        {
+          next: 'Pass such values as files',
+        },
+      );
     try {
       // An agent that was killed during the start may have left it.
       if (this.groups(run.spec).length > 0) await systemctl('stop', this.unitOf(name));
@@ -270,7 +274,7 @@ export class TransientUnits {
       const [pid, ...lines] = readOrEmpty(this.#file(name, 'setup')).split('\n');
       if (lines.includes(doneLine)) return Number(pid);
       if (!hasEnded && this.#clock.monotonic() < until) continue;
-      const problem = lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has ended at once` : 'timed out');
+      const problem = lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has exited at once` : 'timed out');
       if (!hasEnded) await systemctl('kill', '--signal=KILL', this.unitOf(name));
       throw new PhotonError('process_failed', `could not start ${name}: ${problem}`);
     }

@@ -129,6 +129,6 @@ test('a value that no variable can have is refused without being shown', () =>
     await untilReason(bed, 'process_failed');
     assert.match(
       (await bed.instance('web-0'))?.reason ?? '',
-      /^process_failed: the secret blob can't be a variable: its value is not text$/,
+      /^process_failed: the secret blob can't be an environment variable: its value is not text$/,
     );
   }));

@@ -1,5 +1,5 @@
 // Reads the node's desired state, and checks whether to trust the store.
-// Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, also after a restart
+// Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, even after a restart
 // of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -103,7 +103,7 @@ export class DesiredStateReader {
     const meta = this.#record(mirror, keyOf(clusterId, 'cluster'));
     const node = this.#record(mirror, keyOf(clusterId, 'node', nodeId));
     const refusal = live ? this.#check(mirror, node) : undefined;
-    const reason = live ? refusal && sentenceOf(refusal) : 'it does not answer';
+    const reason = live ? refusal && sentenceOf(refusal) : 'it does not respond';
     const record = this.#cluster(meta, reason === undefined && live);
     const timings = timingsOf(record);
     const nodeDeleted = live ? this.#nodeDeleted : false;

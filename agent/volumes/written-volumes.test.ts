@@ -28,7 +28,7 @@ test('the end of an instance is reported only after a check that began after it,
   check.resolve([]);
   await setImmediate();
   assert.deepEqual([passes, volumes.follow([removed])], [1, []]);
-  check.reject(new Error('no answer'));
+  check.reject(new Error('no response'));
   await setImmediate();
   assert.deepEqual(volumes.follow([removed]), []);
   check.resolve([volume]);

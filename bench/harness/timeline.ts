@@ -29,7 +29,7 @@ const phases = [
   'network',
   'image',
   'certificate',
-  'packet filter',
+  'firewall',
   'create begins',
   'created',
   'started',
@@ -43,7 +43,7 @@ export type Timeline = Map<Phase, number[]>;
 const ofService: Readonly<Record<string, Phase>> = {
   ensure_network: 'network',
   issue_certificate: 'certificate',
-  write_packet_filter: 'packet filter',
+  write_packet_filter: 'firewall',
 };
 const ofInstance: Readonly<Record<string, Phase>> = { ensure_image: 'image', create_unit: 'created', start_unit: 'started' };
 

@@ -1,5 +1,5 @@
 // Finds out which node a request is from, and answers the requests of machines that fail.
-// Guarantees: each refusal is logged with its reason and request id, and counted in the audit, never with a secret. Only errors in the
+// Guarantees: each refusal is logged with its reason and request id, and counted in the audit log, never with a secret. Only errors in the
 // request itself are explained to the caller.
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -118,7 +118,7 @@ export class MachineCallers {
     const error = asPhotonError(thrown);
     const answer = answerOf(error, requestId);
     onOutcome?.(answer.status < 500 ? 'refused' : 'failed');
-    if (answer.status >= 500) log.error({ reason: error.code, err: error }, 'could not answer a request');
+    if (answer.status >= 500) log.error({ reason: error.code, err: error }, 'could not respond to a request');
     else {
       log.warn({ reason: error.code, err: error }, 'refused a request');
       const what =

@@ -70,7 +70,7 @@ type NodeHandler = (caller: NodeCaller, body: unknown, log: Log) => Answer | Pro
 export class MachineRoutes {
   readonly callers: MachineCallers;
   readonly #options: RoutesOptions;
-  /** By node: requests with a stolen key could fill the store, and push other acts out of the audit. */
+  /** By node: requests with a stolen key could fill the store, and push other acts out of the audit log. */
   readonly #asked: FailureLimit;
   /** By node: requests for secrets and addresses, which write nothing. */
   readonly #fetched: FailureLimit;
@@ -280,7 +280,7 @@ export class MachineRoutes {
 
   async #record(act: Omit<Act, 'result'>): Promise<Answer> {
     if (!isDone(await this.#options.audit.commit({ writes: [] }, [{ ...act, result: 'done' }])))
-      throw new PhotonError('conflict', 'the audit has changed');
+      throw new PhotonError('conflict', 'the audit log has changed');
     return { status: 204 };
   }
 

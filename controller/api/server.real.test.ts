@@ -327,7 +327,7 @@ describe('the API for machines', () => {
       }
     });
 
-    test('wrong tokens: always 401 with the same response, then limited, and all recorded in the audit', async () => {
+    test('wrong tokens: always 401 with the same response, then limited, and all recorded in the audit log', async () => {
       const other = await start({ clock: withoutRefills });
       const options = { port: other.address.port };
       const shown = await token();
@@ -590,7 +590,7 @@ describe('the API for machines', () => {
     });
   });
 
-  test('refused handshakes that a node reports appear in the audit', async () => {
+  test('refused handshakes that a node reports appear in the audit log', async () => {
     const own = await start();
     const refusals = [{ service: 'iam', peer: 'spiffe://photoncloud/demo/service/x', reason: 'policy_refuses_mtls', count: 7 }];
     const target = { path: '/v1/refusals', port: own.address.port };

@@ -11,7 +11,7 @@ const auditInto = (records: Act[]) => ({
 });
 const log: Log = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined, child: () => log };
 
-test('continuous refusals reach the audit soon, in few records, and none is lost', async () => {
+test('continuous refusals reach the audit log soon, in few records, and none is lost', async () => {
   let nowMs = 0;
   let due: { atMs: number; run: () => void } | undefined;
   const after: Clock['after'] = (delayMs, run) => {

@@ -1,5 +1,5 @@
-// Counts refused callers for the audit, so that a flood becomes a few records, and no record waits for long.
-// Guarantees: limited memory; counts are kept and retried if the store fails; continuous refusals do not push other acts out of the audit
+// Counts refused callers for the audit log, so that a flood becomes a few records, and no record waits for long.
+// Guarantees: limited memory; counts are kept and retried if the store fails; continuous refusals do not push other acts out of the audit log
 // chain, whose length is limited.
 // Callers must: call `flush` at the end.
 import { contain } from '#platform/exceptions.ts';

@@ -59,7 +59,7 @@ const readClipped = `[...document.querySelectorAll('main :is(button, .button, in
   .filter((one) => one.getBoundingClientRect().right > (one.closest('.scroll') ?? document.body).getBoundingClientRect().right + 1)
   .map((one) => one.innerText || one.ariaLabel)`;
 
-/** Waits until only `held` requests are open, also after the page has drawn the responses. */
+/** Waits until only `held` requests are open, even after the page has drawn the responses. */
 async function quiet(held: readonly Route[] = []): Promise<void> {
   const isQuiet = (): boolean => [...open].every((request) => held.some((route) => route.request() === request));
   const drawn = 'new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(() => resolve(true))))';

@@ -41,7 +41,7 @@ before(async () => {
     },
     {
       key: 'c',
-      event: { kind: 'node', id: 'n1', reason: 'caddy_unreachable_over', message: 'resolved: Caddy does not answer', ...times },
+      event: { kind: 'node', id: 'n1', reason: 'caddy_unreachable_over', message: 'resolved: Caddy does not respond', ...times },
     },
   ]);
   await api.eventLog.setProblems([
@@ -63,7 +63,7 @@ const region = (name: string) => page.getByRole('region', { name, exact: true })
 test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
   await region('Recent changes').getByText('deployment 4 by anna').waitFor();
   await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
-  assert.doesNotMatch(await page.getByRole('main').innerText(), /Caddy does not answer|caddy_unreachable|shop-create-db/);
+  assert.doesNotMatch(await page.getByRole('main').innerText(), /Caddy does not respond|caddy_unreachable|shop-create-db/);
   await region('Recent changes').getByRole('link', { name: 'shop-api' }).click();
   await region('Recent crashes').getByRole('link', { name: 'All events' }).click();
   await region('Past problems').getByText('exited with code 139 (SIGSEGV)').waitFor();
@@ -75,7 +75,7 @@ test('the overview leads from a crash of last night to its cause and logs, witho
   await page.getByText('No events in this time').waitFor();
   await page.goto(`${api.url()}/events`);
   await page.getByLabel('Show routine events').click();
-  await page.getByText('resolved: Caddy does not answer').waitFor();
+  await page.getByText('resolved: Caddy does not respond').waitFor();
   const asked = page.waitForRequest(`**${operationPath('readLogs')}`);
   await page.goto(`${api.url()}/advice?command=photoncloud-ctl+logs+node/n1`);
   assert.match((await asked).postData() ?? '', /"subjects":\["node\/n1"\]/);

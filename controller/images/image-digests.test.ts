@@ -17,7 +17,7 @@ import { createController } from '#controller/controller.ts';
 import { ImageDigests } from './image-digests.ts';
 
 const clusterId = 'test';
-const silence = new PhotonError('timeout', 'the registry slow.example did not answer within 5 s');
+const silence = new PhotonError('timeout', 'the registry slow.example did not respond within 5 s');
 
 const architecturesOf = (): Promise<undefined> => Promise.resolve(undefined);
 

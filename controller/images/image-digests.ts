@@ -1,5 +1,5 @@
 // Asks registries for the digests and architectures of new revisions' images, while the controller plans.
-// Guarantees: each question is answered, also if its registry is not; a silent registry delays others by a few seconds, and only once a
+// Guarantees: each question is answered, even if its registry is not; a silent registry delays others by a few seconds, and only once a
 // minute. An answer belongs to one revision: another one asks again, because the tag may have moved. A refusal is asked again
 // after a minute, and stays until the registry accepts the login.
 import PQueue from 'p-queue';

@@ -1,6 +1,6 @@
 // Answers operators who rotate, seal and unseal the master key, and controllers that lack it.
 // Guarantees: a key leaves this controller only for a client that has proved that it has the cluster's CA. Shares stay in memory. Each
-// request is in the audit before it has an effect.
+// request is in the audit log before it has an effect.
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';

@@ -67,7 +67,7 @@ export interface SecretsApiOptions extends TrialOptions {
 
 export class SecretsApi {
   readonly #options: SecretsApiOptions;
-  /** No node may push other acts out of the audit, whose length is limited. */
+  /** No node may push other acts out of the audit log, whose length is limited. */
   readonly #issued: FailureLimit;
   readonly #written: FailureLimit;
 

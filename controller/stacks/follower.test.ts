@@ -427,7 +427,7 @@ test('a leader that is killed before any one of its writes is continued by the n
 test('an unreachable server is a problem after a while, refused credentials at once, and both end by themselves', async (t) => {
   const { git, open, polled, polls, problems, push, revisions, status, until } = await bed(t);
   await open();
-  git.failure = new PhotonError('git_unreachable', 'the server does not answer');
+  git.failure = new PhotonError('git_unreachable', 'the server does not respond');
   await until(async () => (await status())?.poll);
   assert.deepEqual(await problems(), ['notice following_retries']);
   const [sinceMs, before] = [Date.parse((await status())?.poll?.since ?? ''), await revisions()];

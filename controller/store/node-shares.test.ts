@@ -101,7 +101,7 @@ for (const [name, keyAt, writes] of attacks)
     assert.deepEqual([mayWrite(), suspensionOf(await node())], [true, undefined]);
   });
 
-test('a node that adds keys slowly is suspended too, also if nothing can be recorded in a full store', async (t) => {
+test('a node that adds keys slowly is suspended too, even if nothing can be recorded in a full store', async (t) => {
   const { clock, mayWrite, node, put, server } = await startCluster(t);
   await put(keyOf(clusterId, 'service', 'web'), 'broken');
   // The reports of assigned instances are never deleted.

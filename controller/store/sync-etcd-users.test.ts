@@ -16,7 +16,7 @@ test('etcd users follow the nodes at once, are retried after a failure, and stay
     isOn: async () => state.isOn,
     plan: async (clients: readonly StoreClient[]): Promise<StoreUserStep[]> => {
       planned.push(clients.flatMap((client) => (client.kind === 'node' ? [client.name] : [])));
-      if (state.failing) throw new PhotonError('store_unreachable', 'no answer');
+      if (state.failing) throw new PhotonError('store_unreachable', 'no response');
       return [{ step: 'add_user', user: 'x' }];
     },
     apply: async (steps: readonly StoreUserStep[]) => void (state.changes += steps.length),

@@ -74,7 +74,7 @@ function plainRequest(address: string, port: number): Promise<string | undefined
   return new Promise((resolve, reject) => {
     const socket = connect({ host: address, port });
     let text = '';
-    socket.setEncoding('utf8').setTimeout(patienceMs, () => socket.destroy(new Error('the mesh port did not answer')));
+    socket.setEncoding('utf8').setTimeout(patienceMs, () => socket.destroy(new Error('the mesh port did not respond')));
     socket.on('data', (chunk: string) => (text += chunk));
     socket.on('error', (error: NodeJS.ErrnoException) => (error.code === 'ECONNRESET' ? resolve(undefined) : reject(error)));
     socket.on('close', () => resolve(text === '' ? undefined : text.split('\r\n')[0]));

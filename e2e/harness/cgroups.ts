@@ -12,7 +12,7 @@ function hierarchies(): string[] {
 
 /**
  * By default, the kernel gives a whole cgroup as much processor time as a single program outside: on a machine that is busy with other
- * tests, apps would not answer for seconds. These are eight times the defaults of v1 and v2.
+ * tests, apps would not respond for seconds. These are eight times the defaults of v1 and v2.
  */
 const shares = { 'cpu.shares': '8192', 'cpu.weight': '800' };
 

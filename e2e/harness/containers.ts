@@ -1,5 +1,5 @@
 // Finds and removes the tests' containers and networks by their labels, because the Docker engine may have others too.
-// Guarantees: removes only what has all of the labels; reports an engine that does not answer, and continues.
+// Guarantees: removes only what has all of the labels; reports an engine that does not respond, and continues.
 import { execFile } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

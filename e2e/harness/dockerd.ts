@@ -51,7 +51,7 @@ export interface DockerEngineHandle {
   kill(): Promise<void>;
   /** Stops a running dockerd, and starts it again with the same data. */
   restart(): Promise<void>;
-  /** Sends SIGSTOP: the engine accepts connections, but does not answer. */
+  /** Sends SIGSTOP: the engine accepts connections, but does not respond. */
   pause(): void;
   resume(): void;
 }

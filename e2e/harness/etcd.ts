@@ -222,7 +222,7 @@ class Etcd implements RunningEtcd {
     };
     const inTime = await waitFor('the store', () => hasEnded() || isHealthy(), readyTimeoutMs).catch(() => false);
     if (hasEnded()) throw new Error(`the store ended at its start: ${await this.#lastOutputLine()}`);
-    if (!inTime) throw new Error(`the store did not answer within ${readyTimeoutMs} ms: ${await this.#lastOutputLine()}`);
+    if (!inTime) throw new Error(`the store did not respond within ${readyTimeoutMs} ms: ${await this.#lastOutputLine()}`);
   }
 
   async #lastOutputLine(): Promise<string> {

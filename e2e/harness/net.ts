@@ -1,6 +1,6 @@
 // A test network on this machine: a bridge in a network namespace ("the switch") that connects other namespaces, containers, and this
 // machine at the address .1. Needs root.
-// Guarantees: only one interface and the named namespaces are visible outside; the machine's packet filter does not affect the traffic
+// Guarantees: only one interface and the named namespaces are visible outside; the machine's firewall does not affect the traffic
 // between hosts; remove() removes everything.
 // Callers must: end everything that runs in the namespaces, then call `remove`.
 //

@@ -1,4 +1,4 @@
-// Removes what agents leave in the machine's packet filter: it protects their apps while no agent runs.
+// Removes what agents leave in the machine's firewall: it protects their apps while no agent runs.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defaultServiceRange } from '#model/network/service-range.ts';

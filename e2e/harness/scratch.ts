@@ -177,7 +177,7 @@ export function startProgram(scratch: Scratch, spec: ProgramSpec): Program {
 
 const firstPort = 10_000;
 const portsInBlock = 100;
-/** The blocks end below the ports that the packet filter of another test's agent may close. */
+/** The blocks end below the ports that the firewall of another test's agent may close. */
 const blocks = Math.floor((namesPortRange.first - firstPort) / portsInBlock);
 let block: Promise<number> | undefined;
 let given = 0;

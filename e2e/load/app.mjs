@@ -33,7 +33,7 @@ function pass(req, res) {
   });
   up.on('error', (error) => {
     if (res.headersSent) res.destroy();
-    else answer(res, 502, { error: `${env.UPSTREAM} did not answer: ${error.message}` });
+    else answer(res, 502, { error: `${env.UPSTREAM} did not respond: ${error.message}` });
   });
   pipeline(req, up, () => undefined);
 }

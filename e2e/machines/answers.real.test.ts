@@ -48,7 +48,7 @@ if (hasControllers)
     assert.equal(crash, 'crashed');
   });
 
-test('logs -f --tail 0 prints only new lines, also after null bytes in the file', async () => {
+test('logs -f --tail 0 prints only new lines, even after null bytes in the file', async () => {
   await cluster.admin.apply([appOf('talker', `seq 1 6; ${serve}`)]);
   await readyInstances(cluster, 'talker', 1);
   const container = containerOf('talker');
@@ -73,7 +73,7 @@ test('a registry without TLS is asked only if Docker calls it insecure', async (
     await cluster.admin.apply([serviceOf(name, {}, { image: `${registry}/app:1` })]);
     return waitFor('its revision', async () => (await recordsBelow<ServiceRevision>(`revisions/${name}/`))[0]);
   };
-  assert.match((await revisionOf('refused')).image_problem ?? '', /answers without TLS: .*insecure-registries/);
+  assert.match((await revisionOf('refused')).image_problem ?? '', /responds without TLS: .*insecure-registries/);
   const daemon: unknown = JSON.parse(await cluster.first.read('/etc/docker/daemon.json'));
   await cluster.first.write('/etc/docker/daemon.json', JSON.stringify({ ...(daemon as object), 'insecure-registries': [registry] }));
   assert.equal((await revisionOf('pinned')).image_digest, `${registry}/app@${digest}`);

@@ -148,7 +148,7 @@ export const faults = {
   'loses its power while the store is down': async (machine: Machine, { others, writer }: Others) => {
     await onAll([machine, ...others], (one) => one.must('systemctl stop photoncloud-etcd'));
     const [list, doctor] = await Promise.all(['control-plane list', 'doctor store'].map((line) => machine.run(`photoncloud-ctl ${line}`)));
-    assert.match(list?.stderr ?? '', /no member of the store answers/);
+    assert.match(list?.stderr ?? '', /no member of the store responds/);
     assert.equal(doctor?.code, 1, doctor?.stdout);
     await writer.writesAgain();
     await machine.cutPower();

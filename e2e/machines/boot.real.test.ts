@@ -50,7 +50,7 @@ before(async () => {
       { kind: 'MTLSPolicy', policy_id: 'front-db', environment: 'prod', source_service: 'front', target_service: 'db', access: 'allow' },
       serviceOf('web', { replicas: 2, placement: { max_per_node: 1 }, routes: [{ host: 'web.example' }] }, { image, command }),
       serviceOf('single', { placement: { constraints: ['zone==b'] }, disconnect: { stop_after_s: 600, replace_after_s: 700 } }, { image }),
-      // On the machine's network, a container has a slice of its own.
+      // On the host network, a container has a slice of its own.
       noting('db', 'sleep 2', {}, { network: 'host' }),
       noting('front', 'wget -q -O /dev/null http://db:8080/healthz', front),
     ],

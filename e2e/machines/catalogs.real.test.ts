@@ -1,4 +1,4 @@
-// Two commands lead from an installed machine to an app of a catalogue, which a real git server has.
+// Two commands lead from an installed machine to an app of a catalog, which a real git server has.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
@@ -34,7 +34,7 @@ async function must(person: Person, ...args: string[]): Promise<string> {
 
 const open = (host: string): Promise<string> => cluster.first.must(`curl -fsS --resolve ${host}:80:${cluster.first.ip} http://${host}/`);
 
-test('an operator adds a catalogue, and a deployer installs its app with a route for each port', async () => {
+test('an operator adds a catalog, and a deployer installs its app with a route for each port', async () => {
   assert.match((await deployer.ctl(['catalog', 'add', git.httpsUrl('public')])).stderr, /needs the role operator/);
   assert.match(await must(cluster.admin, 'catalog', 'add', git.httpsUrl('public')), /2 apps .*Harbour Licence/);
   assert.match(await must(deployer, 'app', 'search', 'wiki'), /^notes +public /m);

@@ -92,7 +92,7 @@ test('if the load fails, the server returns to its version with every acknowledg
   const { code, stderr, stdout } = await cluster.admin.ctl(['db', 'upgrade', 'main', postgres(16)]);
   assert.equal(code, 1, stderr);
   assert.match(stderr, /extension "citext" is not available/);
-  assert.match(stdout, /returns to localhost\/postgres:15, with all its data/);
+  assert.match(stdout, /rolls back to localhost\/postgres:15, with all its data/);
   assert.match((await cluster.admin.ctl(['problems'])).stdout, /could not upgrade to localhost\/postgres:16/);
   assert.deepEqual(await readRecord(cluster, 'services/main'), before);
   await on.assertNoRowIsLost();

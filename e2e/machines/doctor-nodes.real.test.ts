@@ -83,7 +83,7 @@ test('doctor os shows both signs of a pending reboot', async (t) => {
   ]);
 });
 
-test('a node whose agent does not answer is unknown', async (t) => {
+test('a node whose agent does not respond is unknown', async (t) => {
   await two.must('systemctl stop photoncloud-agent');
   t.after(() => two.must('systemctl start photoncloud-agent'));
   const findings = (await doctor(t, 1, 'network', 'os')).join('\n');

@@ -112,7 +112,7 @@ test('the node with the controller holds the address, and serves routes and dash
   await heldByOneOf([one], [two, three]);
   await dashboardAnswers();
   await says('why web', /the floating address .* is held by node-1/);
-  await says('doctor ingress', /PASS.* is held by node-1.*Caddy answered there/);
+  await says('doctor ingress', /PASS.* is held by node-1.*Caddy responded there/);
   await waitFor('no problem', async () => !/floating/.test((await cluster.admin.ctl(['problems'])).stdout));
 });
 
@@ -139,7 +139,7 @@ test('a container cannot send VRRP', async () => {
   assert.match(await two.must('nft -n list table ip count; nft delete table ip count'), /112 counter packets 0 /);
 });
 
-test('a node whose Caddy does not answer releases the address', async () => {
+test('a node whose Caddy does not respond releases the address', async () => {
   await one.must('kill -STOP $(pgrep -x caddy)');
   await heldByOneOf([two, three], [one]);
   await says('why node/node-1', /cannot take the floating address/);

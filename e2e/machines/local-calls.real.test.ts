@@ -223,7 +223,7 @@ const nftablesDocker = `const http = require('http');
     }));
   }).listen('/run/nftables-docker.sock')`;
 
-test("with Docker's backend nftables, only test packets decide: a reject is no answer, and DOCKER-USER is left alone", async () => {
+test("with Docker's backend nftables, only test packets decide: a reject is no response, and DOCKER-USER is left alone", async () => {
   await machine.must(`systemd-run --unit nftables-docker node -e ${quote(nftablesDocker)}`);
   await waitFor('the socket', async () => (await machine.run('test -S /run/nftables-docker.sock')).code === 0);
   await cluster.configureAgent(machine, { docker: { socket: '/run/nftables-docker.sock' } });
@@ -309,7 +309,7 @@ test('a drain waits for a local connection, while new calls and a running UDP fl
   await waitFor('the end of the drain', async () => (await stateOf()) === undefined);
 });
 
-test('policy suggest has a short local call, also after new rules; a node can ask for the sidecars', async () => {
+test('policy suggest has a short local call, even after new rules; a node can ask for the sidecars', async () => {
   await cluster.admin.apply([{ ...policy('db'), policy_id: 'all', source_service: '*', target_service: '*' }, caller('cron')]);
   await readyInstances(cluster, 'cron', 1);
   await withoutSidecar(async (_db, mq) => void (await waitFor('a call', async () => (await greeting('cron', mq, 5002)) !== '')));

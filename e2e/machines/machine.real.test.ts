@@ -48,7 +48,7 @@ test('a command that was paused and continued ends as usual', async () => {
   assert.equal((await one.run(`(${resume}) & kill -STOP $$; exit 4`)).code, 4);
 });
 
-test('a file belongs to one machine, also if it is written through an absolute link', async () => {
+test('a file belongs to one machine, even if it is written through an absolute link', async () => {
   const dir = `/srv/${basename(one.dir)}`;
   await one.must(`mkdir ${dir}; ln -s ${dir} /link`);
   await one.write("/link/it's/a file", 'text', 0o600);
@@ -107,7 +107,7 @@ test('a degraded cable delays packets in both directions, and loses some, until 
 /** Starts a unit that writes a file when systemd stops it. */
 const noteStop = (file: string) => two.must(`systemd-run --remain-after-exit -p 'ExecStop=/bin/touch ${file}' true`);
 
-test('a shutdown stops the units; the next boot has the same disk and host key, and an empty packet filter', async () => {
+test('a shutdown stops the units; the next boot has the same disk and host key, and an empty firewall', async () => {
   const bootId = await two.read(bootIdFile);
   await noteStop('/root/stopped');
   await two.must('nft add table inet mine; touch /run/mine');

@@ -1,4 +1,4 @@
-// Booted machines: Debian with systemd as PID 1, and its own disk, Docker, sshd and packet filter, in namespaces. Needs root.
+// Booted machines: Debian with systemd as PID 1, and its own disk, Docker, sshd and firewall, in namespaces. Needs root.
 // For machines with an installed cluster, see cluster.ts.
 //
 //   const site = await bootMachines('example', ['one', 'two']);
@@ -177,7 +177,7 @@ export class Machine extends Shell {
     await this.cutPower();
   }
 
-  /** Resolves when the current boot ends. Also after `systemctl reboot`, the machine stays off until `boot`. */
+  /** Resolves when the current boot ends. Even after `systemctl reboot`, the machine stays off until `boot`. */
   async untilOff(): Promise<void> {
     await this.running.ended;
   }

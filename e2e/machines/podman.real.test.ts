@@ -215,7 +215,7 @@ if (hasControllers)
     await whileSick('/tmp/flood', () => waitFor('the check to end', async () => killed.test(await one.must(journal))));
   });
 
-test('after a flush of the packet filter, published ports and isolation return without a restart', async () => {
+test('after a flush of the firewall, published ports and isolation return without a restart', async () => {
   const before = await starts();
   await one.must('nft flush ruleset');
   await waitFor('the published port', async () => (await two.run(`curl -s -m 3 http://${one.ip}:8081/healthz`)).stdout === 'ok\n');

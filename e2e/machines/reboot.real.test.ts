@@ -70,7 +70,7 @@ test('a reboot names what is down meanwhile, and changes nothing without a confi
   assert.match(output, /in this order: node-2, node-1, node-3\n/);
   assert.match(output, /while node-2 reboots, these services are down.*: files\n/);
   assert.match(output, /while node-1 reboots, the store has no quorum/);
-  assert.match(output, /while node-3 reboots, its routes do not answer.*\nwhile node-3 reboots, this command ends/);
+  assert.match(output, /while node-3 reboots, its routes do not respond.*\nwhile node-3 reboots, this command ends/);
   assert.equal((await nodeOf(two)).intent, undefined);
 });
 

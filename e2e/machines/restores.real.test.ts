@@ -96,7 +96,7 @@ test('a machine whose agent is dead is not recovered; once it is off, recover an
   await second.must('systemctl stop photoncloud-agent');
   await revokeLease(cluster, `liveness/${second.name}`);
   await setTimings(cluster.admin.ctl, { lease_s: 2, node_grace_s: 0 });
-  await whyMatches('auto', /the machine still answers/);
+  await whyMatches('auto', /the machine still responds/);
   await setTimings(cluster.admin.ctl, { lease_s: longLeaseS, node_grace_s: 30 });
   const refused = await first.run('photoncloud-ctl backup restore notes');
   assert.match(refused.stderr, /its instance may still run/);

@@ -181,9 +181,9 @@ test('the invitation that install has printed logs the admin in, once', async ()
   await stranger.close();
 });
 
-test('the admin adds a catalogue and installs its app', async () => {
-  await follow(admin, 'Deploy', 'From a catalogue');
-  await act(admin, 'Add a catalogue', { Repository: git.httpsUrl('public') });
+test('the admin adds a catalog and installs its app', async () => {
+  await follow(admin, 'Deploy', 'From a catalog');
+  await act(admin, 'Add a catalog', { Repository: git.httpsUrl('public') });
   await follow(admin, 'notes');
   await field(admin, 'Host name').fill('notes.internal');
   await checkAccessible(admin);

@@ -1,4 +1,4 @@
-// A machine that can't do its work, a flushed packet filter, and what doctor finds with real packets.
+// A machine that can't do its work, a flushed firewall, and what doctor finds with real packets.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Node } from '#model/core/generated.ts';
@@ -146,7 +146,7 @@ test('a node with a full or read-only disk loses what can move', async () => {
   await worker.must('umount /var/lib/docker');
 });
 
-test('a node that cannot load its packet filter loses what can move', async () => {
+test('a node that cannot load its firewall rules loses what can move', async () => {
   await movesAfter('unfiltered', 'isolation_off', () => worker.must('mv /usr/sbin/nft /root/; systemctl restart photoncloud-agent'));
   await worker.must('mv /root/nft /usr/sbin/');
 });

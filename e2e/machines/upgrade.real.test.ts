@@ -112,7 +112,7 @@ test('a jump of two formats is refused by upgrade, node add and the package, and
 test('a machine whose new agent crashes returns, and the upgrade stops there, after a backup', async () => {
   await buildVariant(one, crashing, format + 1, { agent: crash });
   const result = await upgrade(`/srv/${crashing}.deb`);
-  assertEnd(result, 1, new RegExp(`node/node-1: .*did not become ready, so this machine has returned to ${base}.*Stopped after 0 of 2`));
+  assertEnd(result, 1, new RegExp(`node/node-1: .*did not become ready, so this machine has rolled back to ${base}.*Stopped after 0 of 2`));
   await returnsTo(one, base);
   assert.equal(await kept(two), base);
   const [, file] = /saved the store in (\S+) on node\/node-1/.exec(result.stderr) ?? [];

@@ -88,13 +88,13 @@ after(() => cluster?.stop());
 test('a blocked UDP port is named by join, the log, doctor and why, and the node connects once it is open', async () => {
   await router.run(`nft 'table ip closed { chain through { type filter hook forward priority 0; udp dport 51830 drop; }; }'`);
   const join = await joinCommand(cluster.admin, '--labels=site=b,name=node-3', '--roles=ingress');
-  const named = new RegExp(`WireGuard gets no answer from ${first.ip}:51830.*open or forward UDP port 51830`, 's');
+  const named = new RegExp(`WireGuard gets no response from ${first.ip}:51830.*open or forward UDP port 51830`, 's');
   try {
     const joined = await far.run(join);
     assert.match(`${joined.code} ${joined.stderr}`, new RegExp(`^1 .*${named.source}`, 's'));
     const doctor = await far.run('photoncloud-ctl doctor');
     assert.match(`${doctor.code} ${doctor.stdout}`, new RegExp(`^1 FAIL +wireguard .*${named.source}`, 's'));
-    assert.match(await far.must('journalctl -u photoncloud-agent'), /WireGuard gets no answer/);
+    assert.match(await far.must('journalctl -u photoncloud-agent'), /WireGuard gets no response/);
     for (const command of ['why node/node-3', 'doctor network'])
       assert.match((await first.run(`photoncloud-ctl ${command}`)).stdout, /must reach UDP port 51830/, command);
   } finally {

@@ -249,7 +249,7 @@ export function call(
       answer.once('error', reject);
       answer.once('end', () => resolve({ status: answer.statusCode ?? 0, body }));
     });
-    sent.once('timeout', () => sent.destroy(new Error(`no answer within ${patienceMs} ms`)));
+    sent.once('timeout', () => sent.destroy(new Error(`no response within ${patienceMs} ms`)));
     sent.once('error', reject);
     sent.end();
   });

@@ -1,4 +1,4 @@
-// Lets scenarios check the sentences of the catalogue of reasons, and also run with REWORD=1.
+// Lets scenarios check the sentences of the catalog of reasons, and also run with REWORD=1.
 import { isReworded } from '#e2e/harness/programs.ts';
 import { rewordedSentence } from '#model/testing/reworded-row.ts';
 

@@ -52,7 +52,7 @@ function callUpstream(name) {
         });
       },
     );
-    outgoing.on('timeout', () => outgoing.destroy(new Error(`${name} did not answer within ${upstreamTimeoutMs} ms`)));
+    outgoing.on('timeout', () => outgoing.destroy(new Error(`${name} did not respond within ${upstreamTimeoutMs} ms`)));
     outgoing.on('error', reject);
     outgoing.end();
   });

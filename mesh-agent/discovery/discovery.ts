@@ -257,7 +257,7 @@ export class Discovery {
     return calledIn(this.#targetOf(service, watched), called);
   }
 
-  /** Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not answer soon. */
+  /** Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not respond soon. */
   async targetKnown(name: string, waitMs: number): Promise<Target | undefined> {
     const watched = this.#watch(parseCalledName(name).service);
     if (!watched) return undefined;
@@ -300,7 +300,7 @@ export class Discovery {
       ...this.#options,
       known: this.#known,
       file,
-      // The history shows a restored store also if nothing of the service changes.
+      // The history shows a restored store even if nothing of the service changes.
       prefixes: [keyOf(clusterId, 'history'), keyOf(clusterId, 'call-target', service), prefixOf(clusterId, 'instance', service)],
       onChange: () => this.#targetChanged(service),
     });

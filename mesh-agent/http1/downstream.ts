@@ -284,7 +284,7 @@ export class Downstream implements MessageSink {
 
   #giveUp = contain(what, this, () => resetStream(this.stream));
 
-  /** Releases the connection. May run again, also after an exception. */
+  /** Releases the connection. May run again, even after an exception. */
   #release(): void {
     this.#state = 'gone';
     this.#unread.count();

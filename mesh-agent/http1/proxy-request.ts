@@ -211,7 +211,7 @@ class Exchange implements RequestUser, AnswerUser {
     if (!this.#options.mayMove?.(true)) return;
     this.#upstream?.reset();
     this.#options.downstream.use(undefined);
-    this.#finish({ end: 'unanswered', error: new Error('its machine does not answer'), reused: false, timedOut: true, isSilent: true });
+    this.#finish({ end: 'unanswered', error: new Error('its machine does not respond'), reused: false, timedOut: true, isSilent: true });
   }
 
   answerLost(error: Error): void {

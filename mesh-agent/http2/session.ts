@@ -55,7 +55,7 @@ export class Session {
       },
       onClose: () => {
         this.#cancelCheck();
-        this.#ready.reject(new Error(this.#connection.violation ?? 'the connection closed before the server answered in HTTP/2'));
+        this.#ready.reject(new Error(this.#connection.violation ?? 'the connection closed before the server responded in HTTP/2'));
         onClose(this);
       },
     });
@@ -71,7 +71,7 @@ export class Session {
     let giveUp: (() => void) | undefined;
     try {
       const session = new Session(socket, options);
-      const late = (): void => session.#connection.refuse(errors.none, `no answer in HTTP/2 within ${options.greetingMs} ms`);
+      const late = (): void => session.#connection.refuse(errors.none, `no response in HTTP/2 within ${options.greetingMs} ms`);
       giveUp = options.clock.deadline(options.greetingMs, contain('http2_connection', session.#connection, late));
       await session.#ready.promise;
       return session;
@@ -119,7 +119,7 @@ export class Session {
     if (lastResponseAt > (this.#pingedAt ?? 0)) this.#pings = 0;
     const verdict = checkLiveness({ lastReceivedAt, lastResponseAt, pingedAt: this.#pingedAt, pings: this.#pings }, now, this.#lostMs);
     this.#isSilent = verdict === 'silent';
-    if (verdict === 'lost') return this.#connection.refuse(errors.none, 'the server does not answer');
+    if (verdict === 'lost') return this.#connection.refuse(errors.none, 'the server does not respond');
     if (verdict !== 'ping') return;
     this.#pingedAt = now;
     this.#pings++;

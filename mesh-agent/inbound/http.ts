@@ -207,5 +207,5 @@ interface CallFacts extends Pick<FinishedCall, 'protocol' | 'method' | 'path' | 
 function failureOf(result: ExchangeResult): CallFailure | undefined {
   if (result.end === 'unsent') return new CallFailure('app_unreachable', `could not reach the app: ${result.error.message}`);
   if (result.end !== 'unanswered') return undefined;
-  return new CallFailure(result.timedOut ? 'timeout' : 'upstream_failed', `the app did not answer: ${result.error.message}`);
+  return new CallFailure(result.timedOut ? 'timeout' : 'upstream_failed', `the app did not respond: ${result.error.message}`);
 }

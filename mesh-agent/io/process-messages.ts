@@ -68,11 +68,11 @@ interface Reply {
 
 interface Answered {
   id: number;
-  /** Absent if there is no answer. */
+  /** Absent if there is no response. */
   reply?: Reply;
 }
 
-/** By question. An exception means no answer. */
+/** By question. An exception means no response. */
 export type Answers = Readonly<Record<string, (...args: never[]) => unknown>>;
 
 export function openLine(end: End, answers: Answers): Line {
@@ -102,7 +102,7 @@ class Line {
     });
   }
 
-  /** Asks the other process; undefined if there is no answer. */
+  /** Asks the other process; undefined if there is no response. */
   ask(question: string, ...args: unknown[]): Promise<Reply | undefined> {
     if (!this.#end.connected) return Promise.resolve(undefined);
     return new Promise((resolve) => {

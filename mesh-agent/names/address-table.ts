@@ -1,5 +1,5 @@
 // The virtual addresses of the cluster's services, as the store last returned them.
-// Guarantees: without the store, the saved addresses stay in effect, also after a restart; an address that was released leads to its
+// Guarantees: without the store, the saved addresses stay in effect, even after a restart; an address that was released leads to its
 // previous service only, whose name no longer resolves.
 import { calledName } from '#model/core/address.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';

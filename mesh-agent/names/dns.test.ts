@@ -224,13 +224,13 @@ test('an answer with another id or question does not count', async () => {
   assert.equal(await ask('example.com'), 'NOERROR A 192.0.2.1');
 });
 
-test('if a resolver is silent, the next one answers, and is asked first from then on; if all are, there is no answer', async () => {
+test('if a resolver is silent, the next one answers, and is asked first from then on; if all are, there is no response', async () => {
   const clock = new SimulatedClock();
   const servers = new HostResolvers({ file: join(mesh.dir, 'resolv.conf'), isOwn: () => false, clock });
   const forwarder = new Forwarder({ resolvers: servers, port: resolverPort, clock });
   let silenced = 0;
   const silent: Reply = () => void silenced++;
-  /** `silences`: how many tries get no answer. */
+  /** `silences`: how many tries get no response. */
   const forward = async (silences: number): Promise<string | undefined> => {
     silenced = 0;
     const answer = forwarder.forward({ ...(parseQuery(queryFor('example.com')) as Query), isLong: false });
@@ -287,13 +287,13 @@ test('a resolver without a route counts as one that fails', async () => {
 });
 
 test('a flood from one container leaves the others their answers', async () => {
-  // The packet filter sends the queries of a container to its gateway.
+  // The firewall sends the queries of a container to its gateway.
   const [ofFront, ofOther] = [
     { ...dns, address: '127.9.1.1' },
     { ...dns, address: '127.9.2.1' },
   ];
   const flooding = flood(ofFront, front, queryFor('db'));
-  await waitFor('the flood to exceed its budget', async () => (await lookUp(ofFront, front, 'db', 'A', 100)) === 'no answer');
+  await waitFor('the flood to exceed its budget', async () => (await lookUp(ofFront, front, 'db', 'A', 100)) === 'no response');
   const answers: string[] = [];
   for (let count = 0; count < 50; count++) answers.push(await lookUp(ofOther, other, 'db'));
   await flooding.stop();

@@ -1,4 +1,4 @@
-// The names port: where the packet filter of the machine sends every connection to a virtual address, and every DNS query.
+// The names port: where the firewall of the machine sends every connection to a virtual address, and every DNS query.
 // Guarantees: the caller is known by its source address, the called service by the virtual address; a connection whose caller or service is
 // unknown is refused, never forwarded. The next process shares the sockets before this one closes them. Each caller has its own sockets for
 // DNS queries, so a flood overflows only the queues of its sender.

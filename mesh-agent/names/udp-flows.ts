@@ -41,7 +41,7 @@ export class UdpFlows {
   }
 
   pass(datagram: Buffer, caller: Sender, from: { address: string; port: number }): void {
-    // No answer can be sent to this port.
+    // No response can be sent to this port.
     if (from.port === 0) return;
     const known = this.#flows.get(caller.service)?.get(`${from.address}:${from.port}`);
     if (known) this.#forget(known);

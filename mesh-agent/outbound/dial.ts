@@ -67,7 +67,7 @@ export function openTcp(clock: Clock, { host, port }: Address, timeoutMs: number
       reject(new CallFailure('connect_failed', `could not connect to ${host}:${port}: ${cause.message}`, { cause }));
     };
     const owner = { destroy: fail };
-    const onLate = contain(what, owner, () => fail(new Error(`no answer within ${timeoutMs} ms`)));
+    const onLate = contain(what, owner, () => fail(new Error(`no response within ${timeoutMs} ms`)));
     const onError = contain(what, owner, fail);
     const onConnect = contain(what, owner, () => {
       giveUp();

@@ -301,7 +301,7 @@ export class Calls {
   }
 
   #unanswered(target: string, { error, timedOut }: Unanswered): CallFailure {
-    return new CallFailure(timedOut ? 'timeout' : 'upstream_failed', `${target} did not answer: ${error.message}${this.#hint(target)}`);
+    return new CallFailure(timedOut ? 'timeout' : 'upstream_failed', `${target} did not respond: ${error.message}${this.#hint(target)}`);
   }
 
   #hint(target: string): string {

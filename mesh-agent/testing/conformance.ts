@@ -516,7 +516,7 @@ const payloads: Row[] = [
   ),
   row(
     '6.4',
-    'RST_STREAM is not answered',
+    'RST_STREAM is not responded',
     async (t) => {
       t.send(asked(t), reset(1));
       await t.peer.inStep();

@@ -43,7 +43,7 @@ async function failure(ask: () => Promise<unknown>): Promise<string> {
 
 const both = [() => openChannel(request), () => readItems(request).next()];
 
-test('a node that does not answer, or does not end its refusal, delays the caller no longer than the time limit', async (context) => {
+test('a node that does not respond, or does not end its refusal, delays the caller no longer than the time limit', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
   const lateFailure = async (ask: () => Promise<unknown>): Promise<string> => {
     const answered = new Promise<void>((resolve) => (onAnswered = resolve));
@@ -58,7 +58,7 @@ test('a node that does not answer, or does not end its refusal, delays the calle
   };
   for (const ask of both) {
     answer = '';
-    assert.equal(await lateFailure(ask), 'api_unreachable: no answer from the agent: timed out after 10 s');
+    assert.equal(await lateFailure(ask), 'api_unreachable: no response from the agent: timed out after 10 s');
     answer = 'HTTP/1.1 403 Forbidden\r\nContent-Length: 100\r\n\r\n{';
     assert.equal(await lateFailure(ask), 'policy_refused: the agent answered 403: it gave no reason');
   }

@@ -233,7 +233,7 @@ async function readAgentError(response: IncomingMessage, server: AgentServer, li
 }
 
 function unreachable(server: AgentServer, cause: unknown): PhotonError {
-  return new PhotonError('api_unreachable', `no answer from ${server.name}: ${asPhotonError(cause).message}`, {
+  return new PhotonError('api_unreachable', `no response from ${server.name}: ${asPhotonError(cause).message}`, {
     where: addressOf(server),
     next: 'Check that the agent runs, and that no firewall blocks this port',
     cause,

@@ -18,7 +18,7 @@
 //   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/explain/doctor/pairs.ts); peers as in AddressesRequest
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
-// node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
+// node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not respond.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { mostPeers } from '#plan/explain/doctor/pairs.ts';
 import { type HistoryQuery, mostPoints, resolutions } from '#plan/explain/usage/history.ts';

@@ -53,7 +53,7 @@ export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
 
 /** Turns a connection error into a message with advice. */
 export function unreachable(api: string, error: unknown): PhotonError {
-  return new PhotonError('api_unreachable', `no answer: ${reasonOf(error)}`, { where: api, cause: error, next: adviceOn(error) });
+  return new PhotonError('api_unreachable', `no response: ${reasonOf(error)}`, { where: api, cause: error, next: adviceOn(error) });
 }
 
 /** Parses a JSON object; empty for any other text, as then only the status counts. */

@@ -119,7 +119,7 @@ export class ClusterAgents {
     const asked = this.#ask(nodeId, usagePath, signal, (request) => readUsage({ ...request, answerMs: usageAnswerMs }));
     let load: NodeLoad | undefined;
     for await (const part of asked) load = part;
-    if (!load) throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
+    if (!load) throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty response`);
     return load;
   }
 
@@ -152,7 +152,7 @@ export class ClusterAgents {
       const facts = lines[0] && parseOsFacts(lines[0]);
       if (facts) return facts;
     }
-    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
   async tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]> {
@@ -174,7 +174,7 @@ export class ClusterAgents {
     do {
       const found = await this.#found(nodeId, dataPath({ ...query, sources: rest.splice(0, sourcesAtOnce) }), signal);
       if (!Array.isArray(found) || !found.every(isForeignData))
-        throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+        throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
       all.push(...found);
     } while (rest.length > 0);
     return all;
@@ -183,7 +183,7 @@ export class ClusterAgents {
   async findContainers(nodeId: string, query: Omit<DataQuery, 'sources'>, signal: AbortSignal): Promise<ComposeContainer[]> {
     const found = await this.#found(nodeId, dataPath({ ...query, sources: [], containers: true }), signal);
     if (Array.isArray(found) && found.every(isComposeContainer)) return found;
-    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
   async hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean> {
@@ -193,18 +193,18 @@ export class ClusterAgents {
   async externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]> {
     const found = await this.#found(nodeId, externalNetworksPath, signal);
     if (Array.isArray(found) && found.every(isExternalNetwork)) return found;
-    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
   async traefikNetworks(nodeId: string, stack: string, signal: AbortSignal): Promise<string[]> {
     const found = await this.#found(nodeId, traefikPath(stack), signal);
     if (Array.isArray(found)) return found.filter((name) => typeof name === 'string');
-    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
   async #found(nodeId: string, path: string, signal: AbortSignal): Promise<unknown> {
     for await (const [line] of this.#ask(nodeId, path, signal, readLines)) if (line) return line['found'];
-    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty response`);
   }
 
   async deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 // How operations read git repositories through the agent of a builder. Both sides import this.
-//   GET /v1/git/{stack}, or GET /v1/git for a catalogue → a websocket. The client sends one GitRequest as JSON, which has credentials.
+//   GET /v1/git/{stack}, or GET /v1/git for a catalog → a websocket. The client sends one GitRequest as JSON, which has credentials.
 //     The agent sends its answer in binary messages, and then a GitEnd as text. An archive is a tar file, and every other answer is JSON.
 import { on } from 'node:events';
 import type { WebSocket } from 'ws';

@@ -11,7 +11,7 @@ import { isImageId } from '#plan/images/reference.ts';
 export interface LocalImage {
   /** `sha256:` and the digest of its configuration. */
   id: string;
-  /** For people and the audit only. */
+  /** For people and the audit log only. */
   name: string;
   /** Absent if it is unknown. */
   arch?: string | undefined;

@@ -22,12 +22,12 @@ export interface ApiError {
   status: number;
   /** What failed, and why. */
   detail: string;
-  /** A code of the error catalogue. */
+  /** A code of the error catalog. */
   code: string;
   /** The place of the fault: a record, a file or a JSON path. */
   path?: string;
   expected?: string;
-  /** What the person can do. */
+  /** What the user can do. */
   advice?: string;
   request_id: string;
   /** The change needs host access. To grant it, repeat the request with the ids of the `requests` as `confirmed`. */
@@ -181,7 +181,7 @@ export interface LoginMethods {
   passkey: boolean;
 }
 
-/** The person opens `url` and confirms `user_code` there. Meanwhile the client polls with `device_code`. */
+/** The user opens `url` and confirms `user_code` there. Meanwhile the client polls with `device_code`. */
 export interface DeviceLogin {
   device_code: string;
   user_code: string;

@@ -5,11 +5,11 @@
 //   GET  /v1/cluster        with a node's certificate            → 200 ClusterFacts
 //   POST /v1/certificates   CertificateRequest; with a node's certificate → 200 CertificateAnswer
 //   POST /v1/refusals       RefusalsReport; with a node's certificate → 204
-//   POST /v1/debug          DebugReport; with a node's certificate → 204, when it is in the audit
+//   POST /v1/debug          DebugReport; with a node's certificate → 204, when it is in the audit log
 //   POST /v1/images         ImagesRequest; with a node's certificate → 200 ImagesAnswer
 //   POST /v1/image-sources  ImageSourcesRequest; with a node's certificate → 200 {sources: ImageSource[]}
-//   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
-//   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
+//   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit log
+//   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit log
 //   POST /v1/log-batches    {streams: LogStream[]} (src/plan/logs/forwarding.ts); with a node's certificate → 200 Delivery
 //   POST /v1/addresses      AddressesRequest; with a node's certificate → 200 {addresses: NodeAddress[]}
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer

@@ -157,7 +157,7 @@ describe('signer', () => {
     };
     await assert.rejects(sign(), unreachable);
     const late = (error: PhotonError) =>
-      /: no answer: timed out after 0\.\d s .*\. Check that a controller runs there/.test(error.explain());
+      /: no response: timed out after 0\.\d s .*\. Check that a controller runs there/.test(error.explain());
     answer = () => undefined;
     await assert.rejects(sign({ timeoutMs: 200 }), late);
     answer = (_, response) => {
@@ -187,12 +187,12 @@ describe('signer', () => {
     };
     const other = () => Promise.resolve({ ...credentials, bundlePem: others.root.certPem });
     await assert.rejects(sign({ credentials: other }), (error: PhotonError) =>
-      /: no answer: .*\. The server at this address has no certificate of this cluster/.test(error.explain()),
+      /: no response: .*\. The server at this address has no certificate of this cluster/.test(error.explain()),
     );
     const none = () => Promise.reject(new PhotonError('api_denied', 'the node has not joined'));
     await assert.rejects(sign({ credentials: none }), /the node has not joined/);
     await assert.rejects(sign({ api: 'https://127.0.0.1:1' }), (error: PhotonError) =>
-      /: no answer: .*ECONNREFUSED.*\. Check that a controller runs there/.test(error.explain()),
+      /: no response: .*ECONNREFUSED.*\. Check that a controller runs there/.test(error.explain()),
     );
     await assert.rejects(sign({ api: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }), { code: 'api_unreachable' });
     assert.equal(asked, false);
@@ -245,7 +245,7 @@ describe('signer', () => {
         }));
     }
 
-    test('the first does not answer: the second is asked after the timeout', (context) =>
+    test('the first does not respond: the second is asked after the timeout', (context) =>
       withControllers([() => context.mock.timers.tick(patienceMs), good, good], async (apis, asked) => {
         context.mock.timers.enable({ apis: ['setTimeout'] });
         assert.match((await sign({ api: apis })).certPem, /BEGIN CERTIFICATE/);

@@ -77,7 +77,7 @@ test('the first write after the data file was rewritten may be a large one', asy
   assert.equal((await remove('large/', 'large0')).deleted, 30_000);
 });
 
-test('a watch from the compacted revision gets the deletions of that revision, also after a second compaction', async () => {
+test('a watch from the compacted revision gets the deletions of that revision, even after a second compaction', async () => {
   const compact = (revision: number) => client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision, physical: true });
   await put('compacted', '1');
   const deleted = (await remove('compacted')).header?.revision ?? 0;

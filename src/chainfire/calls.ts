@@ -164,7 +164,7 @@ export class ClientCalls {
   readonly #client: Client;
   /** The connection's requests in `client.requests`. */
   #counted = 0;
-  /** The calls that are not answered yet. */
+  /** The calls that are not responded yet. */
   readonly #open = new Set<Call>();
   #isStopping = false;
   #longAnswers: PQueue | undefined;

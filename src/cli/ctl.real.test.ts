@@ -660,7 +660,7 @@ describe('usage', () => {
     try {
       const { code, err } = await ctl.run(['apply', '-f', '-', '--timeout', '2s'], { input: manifest });
       assert.equal(code, 1);
-      assert.match(err, new RegExp(`${etcd.endpoints[0]}.*did not answer within 2 s`));
+      assert.match(err, new RegExp(`${etcd.endpoints[0]}.*did not respond within 2 s`));
     } finally {
       etcd.resume();
     }

@@ -12,7 +12,7 @@ async function decisions(...options: string[]): Promise<[what: string, decided: 
   return JSON.parse(stdout) as [string, unknown][];
 }
 
-test('random sentences in the catalogue of reasons change no decision, state or exit code', async () => {
+test('random sentences in the catalog of reasons change no decision, state or exit code', async () => {
   const [real, random] = await Promise.all([decisions(), decisions('--import', reword)]);
   assert.ok(real.length > 100, `${real.length} decisions`);
   for (const [at, decided] of real.entries()) assert.deepEqual(random[at], decided);

@@ -274,7 +274,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['runtime: other', /^compose.yaml:5: web: runtime is refused: the engine of the machine decides/],
   ['network_mode: "service:db"', /network_mode is refused/],
   ['pid: "service:db"', /pid is refused/],
-  ['network_mode: host\nports: ["8080:80"]', /the published port 8080 is ignored: on the machine's network/],
+  ['network_mode: host\nports: ["8080:80"]', /the published port 8080 is ignored: on the host network/],
   [
     'enviroment: [A=b]',
     /^compose.yaml:5: web.enviroment is refused: it is not a field of the Compose Specification; did you mean environment\?$/,
@@ -814,7 +814,7 @@ app: { <<: *a, network_mode: "container:tunnel", pid: "service:vpn", deploy: { p
   );
 });
 
-test("a joiner of a service on the machine's network, or among its processes, is there too", () => {
+test('a joiner of a service on the host network, or among its processes, is there too', () => {
   const { services } = joined('a: { <<: *a, network_mode: host, pid: host }\nb: { <<: *a, network_mode: "service:a", pid: "service:a" }');
   assert.deepEqual(services[1]?.run, services[0]?.run);
 });

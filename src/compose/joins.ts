@@ -43,7 +43,7 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
   if (target === undefined || record === undefined)
     return refuse(`${textOf(part)} is no service of these files, or its profile is not enabled; write host or service:NAME`);
   if (project.stack === undefined) return refuse('only the services of a stack can join each other; add --stack');
-  if (project.jobs.has(target)) return refuse(`${target} is a job, whose container ends; name a service that keeps running`);
+  if (project.jobs.has(target)) return refuse(`${target} is a job, whose container exits; name a service that keeps running`);
   const targetsOf = (name: string): string[] =>
     (['network_mode', 'pid'] as const).flatMap((one) => targetOf(fieldsOf(servicesOf(project).get(name)), one, project) ?? []);
   const cycle = cycleOf(service, targetsOf);

@@ -72,7 +72,7 @@ function publicationsOf({ address, app, hosts, part, protocol, targets }: Mappin
   if (!inside || (hosts !== '' && !outside)) return none('refused', 'a port is a number from 1 to 65535, and a range is like 8000-8009');
   if (address !== '' && ip === undefined) return none('refused', `${JSON.stringify(address)} is not an IP address`);
   if (textOf(keys.get('network_mode')) === 'host')
-    return hosts === '' || hosts === targets ? [] : none('ignored', "on the machine's network, the app listens at its own port");
+    return hosts === '' || hosts === targets ? [] : none('ignored', 'on the host network, the app listens at its own port');
   if (protocol !== 'tcp' && protocol !== 'udp') return none('refused', `its protocol is ${protocol}; use tcp or udp`);
   if (sizeOf(inside) > room) return none('refused', `a service publishes at most ${mostPorts} ports; use network_mode: host`);
   if (outside && sizeOf(outside) !== sizeOf(inside)) {

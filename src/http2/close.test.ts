@@ -10,7 +10,7 @@ import { Backlog } from './backlog.ts';
 import { Connection } from './connection.ts';
 import { defaultLimits } from './limits.ts';
 
-test('the user learns of the close, also if its handling throws', async (t) => {
+test('the user learns of the close, even if its handling throws', async (t) => {
   continueAfterExceptions(silentLog);
   const [socket, clock, cancel, onClose] = [new PassThrough(), new SimulatedClock(), t.mock.fn(), t.mock.fn()];
   cancel.mock.mockImplementationOnce(() => assert.fail('thrown on purpose'));

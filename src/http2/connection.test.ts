@@ -147,7 +147,7 @@ describe('an HTTP/2 connection', () => {
   }
 
   for (const [answer, message] of [
-    ['HTTP/1.1 400 Bad Request\r\n\r\n', /^the server answers in HTTP\/1, not in HTTP\/2$/],
+    ['HTTP/1.1 400 Bad Request\r\n\r\n', /^the server responds in HTTP\/1, not in HTTP\/2$/],
     ['<!DOCTYPE html>', /^the server does not speak HTTP\/2: /],
   ] as const) {
     it(`reports why a server's first bytes are not HTTP/2: ${answer.trim()}`, async () => {

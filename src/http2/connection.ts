@@ -726,7 +726,7 @@ function faultOfWindow(more: number, window: number): Http2Error | undefined {
 /** Names the likely cause for the operator instead of a frame error. */
 function explainNotHttp2(bytes: Buffer, { code, message }: Http2Error): Http2Error {
   const isHttp1 = bytes.toString('latin1', 0, 5) === 'HTTP/';
-  return new Http2Error(code, isHttp1 ? 'the server answers in HTTP/1, not in HTTP/2' : `the server does not speak HTTP/2: ${message}`);
+  return new Http2Error(code, isHttp1 ? 'the server responds in HTTP/1, not in HTTP/2' : `the server does not speak HTTP/2: ${message}`);
 }
 
 const tooLarge = (bytes: number): Http2Error => new Http2Error(errors.cancel, `the header fields are larger than ${bytes} bytes`);

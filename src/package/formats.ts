@@ -12,7 +12,7 @@ const summary = 'runs containers and processes on your own Linux machines';
 const description = 'PhotonCloud places apps on machines, updates them without failed requests, and secures their calls with mTLS.';
 
 const afterInstall = `${packagedRelease}/photoncloud-ctl machine activate`;
-/** The machine may have refused the package's own release. The package must go also if Docker was removed first. */
+/** The machine may have refused the package's own release. The package must go even if Docker was removed first. */
 const beforeRemoval = `${installPaths.current}/photoncloud-ctl uninstall --yes || true`;
 const afterRemoval = `{ ${removeShortLinkScript()}; rm -rf ${installPaths.root}; }`;
 

@@ -109,7 +109,7 @@ export function continuesAfter(thrown: unknown): boolean {
   while (uncaughtAt[0] !== undefined && now - uncaughtAt[0] > uncaughtWithinMs) uncaughtAt.shift();
   uncaughtAt.push(now);
   if (uncaughtAt.length <= maxUncaught && !isOutOfMemory(thrown)) return true;
-  servingLog.error({ within_s: uncaughtWithinMs / 1000, count: uncaughtAt.length }, 'too many uncaught exceptions: the program ends');
+  servingLog.error({ within_s: uncaughtWithinMs / 1000, count: uncaughtAt.length }, 'too many uncaught exceptions: the program exits');
   return false;
 }
 

@@ -29,7 +29,7 @@ export interface Clock {
   monotonic(): number;
   after(delayMs: number, run: () => void): Timer;
   /**
-   * Like `after`, but data that arrived in time is read first, also after a pause of the process. Returns a function that cancels it. The
+   * Like `after`, but data that arrived in time is read first, even after a pause of the process. Returns a function that cancels it. The
    * timer keeps no process alive: an open connection does.
    */
   deadline(delayMs: number, onLate: () => void): () => void;
@@ -316,7 +316,7 @@ export interface ProcessStarter {
 
 export type { ProbeTarget } from '#plan/apps/health/probing.ts';
 
-/** `timeoutMs`: there was no answer within this time. */
+/** `timeoutMs`: there was no response within this time. */
 export type ProbeResult = { ok: true } | { ok: false; reason: string; timeoutMs?: number };
 
 /** Asks apps over the network; each call ends within its target's timeout. After `ended`, no request gets a connection any more. */
@@ -341,9 +341,9 @@ export interface CaddyAdmin {
   remove(path: string): Promise<void>;
 }
 
-/** The agent's own table in the machine's packet filter, the route of virtual addresses, and their names. `range`: their CIDR. */
+/** The agent's own table in the machine's firewall, the route of virtual addresses, and their names. `range`: their CIDR. */
 export interface PacketFilter {
-  /** Fails if this agent may not read it, or if the machine has no packet filter. */
+  /** Fails if this agent may not read it, or if the machine has no firewall. */
   view(range: string): Promise<FilterView>;
   /** Replaces the table in one transaction. With `range`, these addresses belong to this machine. */
   write(rules: FirewallRules, range: string | undefined): Promise<void>;
@@ -417,7 +417,7 @@ export interface MemoryFiles extends Pick<Files, 'read' | 'remove'> {
 
 /** The sidecar's admin API, over its local socket. */
 export interface SidecarAdmin {
-  /** Open inbound connections of an instance, at least 1 while more may arrive; undefined if the sidecar does not answer. */
+  /** Open inbound connections of an instance, at least 1 while more may arrive; undefined if the sidecar does not respond. */
   inboundConnections(service: string, instanceId: string): Promise<number | undefined>;
   /** The services it serves now, with configuration digest, callable instances, certificate, and fingerprints of the trusted roots. */
   services(): Promise<(ServedView & { service: string })[] | undefined>;
@@ -425,13 +425,13 @@ export interface SidecarAdmin {
   reload(): Promise<void>;
   /** Makes the sidecar start its successor and pass on its ports; resolves when the successor serves. */
   handOver(launch: Launch): Promise<void>;
-  /** Handshakes refused since the last call; empty if the sidecar does not answer. */
+  /** Handshakes refused since the last call; empty if the sidecar does not respond. */
   takeRefusals(): Promise<Refusal[]>;
   /** Requests to services and routes since the last call; empty if the sidecar does not respond. */
   takeRequests(): Promise<CountedRequests[]>;
-  /** The recent calls of an instance; undefined if the sidecar does not answer, or has not counted them. */
+  /** The recent calls of an instance; undefined if the sidecar does not respond, or has not counted them. */
   countedCalls(service: string, instanceId: string): Promise<CallCount | undefined>;
-  /** Which services called those of this node within a day; undefined if the sidecar does not answer. */
+  /** Which services called those of this node within a day; undefined if the sidecar does not respond. */
   seenCalls(): Promise<CallView[] | undefined>;
 }
 

@@ -230,17 +230,17 @@ test('every answer of a hostile registry ends in an error without its text and w
       response.on('close', () => clearInterval(timer));
     };
   const cases: [what: string, answers: Answers, expected: RegExp, timeoutMs?: number][] = [
-    ['silence', () => undefined, /did not answer within 1 s$/, 1000],
-    ['a slow trickle', flood(20), /did not answer within 1 s$/, 1000],
+    ['silence', () => undefined, /did not respond within 1 s$/, 1000],
+    ['a slow trickle', flood(20), /did not respond within 1 s$/, 1000],
     ['an endless answer', flood(0), /is unreachable: the response is too long$/],
     ['a cut connection', (request) => request.socket.destroy(), /is unreachable: /],
     ['endless headers', (_, response) => response.writeHead(200, { x: evil.repeat(10_000) }).end(), /is unreachable: /],
     [
       'a start page',
       (_, response) => response.writeHead(200, { 'content-type': 'text/html' }).end(evil),
-      /does not answer like a registry$/,
+      /does not respond like a registry$/,
     ],
-    ['an invalid digest', withDigest('sha256:../../evil'), /does not answer like a registry$/],
+    ['an invalid digest', withDigest('sha256:../../evil'), /does not respond like a registry$/],
     ['endless redirects', (_, response) => response.writeHead(302, { location: '/again' }).end(), /redirects too often$/],
     ['a redirect without a target', (_, response) => response.writeHead(302).end(), /missing or unsafe$/],
     ['a redirect to plain HTTP', (_, response) => response.writeHead(302, { location: 'http://10.0.0.1/' }).end(), /missing or unsafe$/],
@@ -439,7 +439,7 @@ test('a registry that answers TLS with plain HTTP gets no request, and the error
   mkdirSync(join(directory, 'certs.d', registry), { recursive: true });
   writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), getCACertificates('bundled')[0] ?? '');
   await assert.rejects(clientOf().digestOf(`${registry}/app:1`), {
-    message: /^the registry [\d.:]+ answers without TLS: to accept that, add it to insecure-registries in [^:]+$/,
+    message: /^the registry [\d.:]+ responds without TLS: to accept that, add it to insecure-registries in [^:]+$/,
   });
   assert.deepEqual(requests, []);
 });

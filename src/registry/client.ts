@@ -84,7 +84,7 @@ export class RegistryClient implements Registries {
     if (isDigest(digest)) return `${name}@${digest}`;
     const { headers, text } = await repository.read('GET', `manifests/${tag}`);
     // A web server may answer anything with its start page.
-    if (!manifestTypes.includes(headers['content-type'] ?? '')) throw repository.problem('does not answer like a registry');
+    if (!manifestTypes.includes(headers['content-type'] ?? '')) throw repository.problem('does not respond like a registry');
     return `${name}@sha256:${createHash('sha256').update(text).digest('hex')}`;
   }
 
@@ -213,7 +213,7 @@ function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: 
   if (unknownCa.test(code))
     return `has a certificate of an unknown CA: to trust it, save that of the CA as /etc/docker/certs.d/${host}/ca.crt on the machines of controllers and nodes`;
   if (notTls.test(message))
-    return `answers without TLS: to accept that, add it to insecure-registries in ${daemonFile} on the machines of controllers and nodes`;
+    return `responds without TLS: to accept that, add it to insecure-registries in ${daemonFile} on the machines of controllers and nodes`;
   const [, reason] = /:SSL routines:[^:]*:([^:]+)/.exec(message) ?? [];
   return reason === undefined ? `is unreachable: ${message}` : `failed the TLS handshake: ${reason}`;
 }
@@ -364,7 +364,7 @@ class Repository {
       const cause = error as NodeJS.ErrnoException;
       const [code, problem] =
         cause.code === 'ETIMEDOUT'
-          ? (['timeout', `did not answer within ${timeoutMs / 1000} s`] as const)
+          ? (['timeout', `did not respond within ${timeoutMs / 1000} s`] as const)
           : (['image_missing', connectionProblem(cause, url.host)] as const);
       throw new PhotonError(code, `the registry ${host} ${problem}`, { cause });
     }

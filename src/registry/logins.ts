@@ -43,7 +43,7 @@ export async function findLogin(host: string, ofCluster: ClusterLogin, directory
   return { problem: `docker-credential-${saved.helper}, which ${file} names, ${ended ?? 'returned no valid login'}` };
 }
 
-/** `ended`: why there is no answer. */
+/** `ended`: why there is no response. */
 function askHelper(command: string, registry: string, signal: AbortSignal): Promise<{ ended?: string; output: string }> {
   return new Promise((resolve) => {
     // Its own process group allows the agent to kill the helper with its children.
@@ -60,7 +60,7 @@ function askHelper(command: string, registry: string, signal: AbortSignal): Prom
       finish(why);
     };
     const stop = (): void => kill('was stopped');
-    const giveUp = systemClock.deadline(helperMs, () => kill(`did not answer within ${helperMs / 1000} s`));
+    const giveUp = systemClock.deadline(helperMs, () => kill(`did not respond within ${helperMs / 1000} s`));
     if (signal.aborted) stop();
     else signal.addEventListener('abort', stop, { once: true });
     child.once('error', (error: NodeJS.ErrnoException) =>

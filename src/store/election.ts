@@ -130,7 +130,7 @@ export class Election {
   #watchLease(leadership: Leadership): void {
     if (this.#leadership !== leadership) return;
     const leftMs = this.#lease.aliveUntil() - this.#options.clock.monotonic();
-    if (leftMs <= 0) return this.#depose('the store did not answer for the duration of the lease');
+    if (leftMs <= 0) return this.#depose('the store did not respond for the duration of the lease');
     // Round up: a remainder below a millisecond would not advance the clock, and loop forever.
     this.#watchdog = this.#options.clock.after(Math.ceil(leftMs), () => this.#watchLease(leadership));
   }

@@ -1,5 +1,5 @@
 // Finds the store's endpoints: as configured, until a controller reports that the store has moved or has other members.
-// Guarantees: asks only while the store does not answer or refuses, and never after close; the next calls use new endpoints. No answer
+// Guarantees: asks only while the store does not respond or refuses, and never after close; the next calls use new endpoints. No response
 // leads from https to http.
 import type { BasePorts } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
@@ -34,7 +34,7 @@ const askMs = { first: 1_000, most: 30_000 };
 export class EndpointDiscovery {
   readonly #options: EndpointDiscoveryOptions;
   #endpoints: readonly string[];
-  /** Set while the store does not answer, or refuses. */
+  /** Set while the store does not respond, or refuses. */
   #search: AbortController | undefined;
   #saving: Promise<unknown> = Promise.resolve();
 

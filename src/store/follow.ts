@@ -208,7 +208,7 @@ export class Follower {
     }
   }
 
-  /** Lists the prefix and applies the differences. False if the store did not answer. */
+  /** Lists the prefix and applies the differences. False if the store did not respond. */
   async #relist(): Promise<boolean> {
     const touched = new Set<string>();
     const from = this.#revision;

@@ -73,13 +73,13 @@ export async function followIdentity(read: () => Promise<StoreIdentity>): Promis
   };
 }
 
-/** Returns options that log early which store does not answer, and why, for programs that wait for an unreachable one. */
+/** Returns options that log early which store does not respond, and why, for programs that wait for an unreachable one. */
 export function logContact(log: Log, endpoints: () => readonly string[]): Required<Pick<StoreOptions, 'contact'>> {
   const silentMs = 2000;
   const onSilence = (failure: PhotonError | undefined): void => {
-    const why = failure?.explain() ?? 'no answer yet; check the endpoint, and that no firewall drops the packets';
-    const what = failure?.code === 'store_denied' ? 'has refused all calls' : 'has not answered';
+    const why = failure?.explain() ?? 'no response yet; check the endpoint, and that no firewall drops the packets';
+    const what = failure?.code === 'store_denied' ? 'has refused all calls' : 'has not responded';
     log.warn({ endpoints: endpoints(), code: failure?.code }, `the store ${what} for ${silentMs / 1000} s, retrying: ${why}`);
   };
-  return { contact: { silentMs, onSilence, onAnswer: () => log.info({ endpoints: endpoints() }, 'the store answers again') } };
+  return { contact: { silentMs, onSilence, onAnswer: () => log.info({ endpoints: endpoints() }, 'the store responds again') } };
 }

@@ -15,7 +15,7 @@ resolve() {
     case $rest in */*) rest=\${rest#*/} ;; *) rest= ;; esac
     case $part in ''|.) continue ;; ..) real=\${real%/*}; continue ;; esac
     if [ ! -L "$root$real/$part" ]; then real=$real/$part; continue; fi
-    links=$((links + 1)); [ $links -le 40 ] || fail 'too many links'
+    links=$((links + 1)); [ $links -le 40 ] || fail 'too many symlinks'
     rest=$(readlink "$root$real/$part")/$rest
     case $rest in /*) real= ;; esac
   done

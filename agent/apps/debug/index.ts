@@ -7,7 +7,7 @@ import { DebugSessions } from './sessions.ts';
 
 /** What terminals need from the agent. */
 export interface DebugParts {
-  /** Controllers, which write the audit. */
+  /** Controllers, which write the audit log. */
   asking: SignerOptions;
   drivers: readonly Driver[];
   log: Log;

@@ -117,7 +117,7 @@ test('a terminal needs a listed certificate, a policy that allows it, and an ins
   assert.equal(seen.started, 0);
 });
 
-test('the input of run needs what exec needs, is in the audit, and reaches only a container that waits for it', async () => {
+test('the input of run needs what exec needs, is in the audit log, and reaches only a container that waits for it', async () => {
   const anna = await person('anna');
   policy.exec = false;
   await assert.rejects(open(anna, 'task'), refused('policy_refused', /policy\.exec/));
@@ -130,7 +130,7 @@ test('the input of run needs what exec needs, is in the audit, and reaches only 
   await waitFor('its removal', () => seen.removed === 1);
 });
 
-test('a policy can forbid exec alone; the audit has each exec and cp, without the values of variables', async () => {
+test('a policy can forbid exec alone; the audit log has each exec and cp, without the values of variables', async () => {
   const anna = await person('anna');
   const request = { command: ['psql'], exec: { env: ['PASSWORD=secret'], user: 'root' } };
   policy.exec = false;
@@ -144,7 +144,7 @@ test('a policy can forbid exec alone; the audit has each exec and cp, without th
   await waitFor('their removal', () => seen.removed === 2);
 });
 
-test('input, output, sizes and the exit code pass; the audit has the person and the command', async () => {
+test('input, output, sizes and the exit code pass; the audit log has the person and the command', async () => {
   const streams = streamsWith('hello');
   const terminal = { columns: 80, rows: 24, type: 'xterm' };
   const code = await converse(await open(await person('anna')), { command: ['cat', "it's"], image: 'tools:1', terminal }, streams);
@@ -157,9 +157,12 @@ test('input, output, sizes and the exit code pass; the audit has the person and 
   await waitFor('the removal', () => seen.removed === 1);
 });
 
-test('nothing starts without a record in the audit', async () => {
+test('nothing starts without a record in the audit log', async () => {
   report = () => Promise.reject(new Error('no controller'));
-  await assert.rejects(converse(await open(await person('anna')), {}, streamsWith()), /could not write this to the audit: .*no controller/);
+  await assert.rejects(
+    converse(await open(await person('anna')), {}, streamsWith()),
+    /could not write this to the audit log: .*no controller/,
+  );
   assert.equal(seen.started, 0);
 });
 

@@ -1,5 +1,5 @@
 // Terminals in and beside instances, and copies of their files, for people.
-// Guarantees: each is in the audit before it starts anything. What it has started is removed when it ends, also if the client disappears. A
+// Guarantees: each is in the audit log before it starts anything. What it has started is removed when it ends, even if the client disappears. A
 // client that sends too much, or reads nothing, delays only its own terminal and needs little memory.
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -21,7 +21,7 @@ export interface DebugOptions {
   log: Log;
   policy: () => NodePolicy;
   find: FindDebugTarget;
-  /** Writes to the audit, or throws. */
+  /** Writes to the audit log, or throws. */
   report: (report: DebugReport) => Promise<void>;
 }
 
@@ -69,11 +69,11 @@ export class DebugSessions {
           });
         const command = plainText(typed(instanceId, asked)).slice(0, longestLine);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {
-          throw new PhotonError('api_unreachable', `could not write this to the audit: ${asPhotonError(thrown).explain()}`, {
+          throw new PhotonError('api_unreachable', `could not write this to the audit log: ${asPhotonError(thrown).explain()}`, {
             cause: thrown,
           });
         });
-        log.info({ user, service, instance: instanceId }, 'a person opens a terminal beside an instance');
+        log.info({ user, service, instance: instanceId }, 'a user opens a terminal beside an instance');
         return target.start(asked, signal);
       });
     } finally {

@@ -1,6 +1,6 @@
 // Observes at which ports the containers of stacks listen.
 // Guarantees: a container is read again when its health changes, so that the report of a ready instance has the ports that are open by then.
-// A later port is found within `slowestMs`. While the engine does not answer, known containers are still read.
+// A later port is found within `slowestMs`. While the engine does not respond, known containers are still read.
 import { sameJson } from '#model/core/json.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { reachablePorts } from '#plan/apps/health/probing.ts';

@@ -43,7 +43,7 @@ test('an exception in a probe skips only that probe', async () => {
   assert.equal(clock.pending, 0);
 });
 
-test('the end of a unit ends its probe and its pre_stop; an engine that does not answer ends neither', () => {
+test('the end of a unit ends its probe and its pre_stop; an engine that does not respond ends neither', () => {
   for (const unit of [{ state: 'exited', startedAt: 0 }, { state: 'running', startedAt: 1 }, undefined]) {
     const signals: (AbortSignal | undefined)[] = [];
     const ask = (_: unknown, ended?: AbortSignal): Promise<never> => new Promise(() => signals.push(ended));

@@ -93,10 +93,10 @@ describe('http probe', () => {
     for (const [parts, expected] of [
       [['HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHT', 'TP/1.1 503 No\r\n\r', '\n'], 'GET /x answered 503'],
       [['HTTP/1.0 200\n\n'], 'ok'],
-      [['HTTP/1.1 2000 OK\r\n\r\n'], 'the answer is not HTTP/1'],
-      [['SSH-2.0-OpenSSH\r\n'], 'the answer is not HTTP/1'],
-      [['HTTP/1.1 200 OK\r\n', 'x'.repeat(20_000)], 'the head of the answer is too long'],
-      [['HTTP/1.1 200 OK\r\n'], 'connection reset before an answer'],
+      [['HTTP/1.1 2000 OK\r\n\r\n'], 'the response is not HTTP/1'],
+      [['SSH-2.0-OpenSSH\r\n'], 'the response is not HTTP/1'],
+      [['HTTP/1.1 200 OK\r\n', 'x'.repeat(20_000)], 'the head of the response is too long'],
+      [['HTTP/1.1 200 OK\r\n'], 'connection reset before a response'],
     ] as const) {
       const server = createServer({ noDelay: true }, (socket) => {
         const send = (at: number): void =>
@@ -111,7 +111,7 @@ describe('http probe', () => {
   it('ends within the timeout, whatever the app does', async () => {
     const { server: silent, open } = counted(createServer((socket) => socket.resume()));
     const port = await listen(silent);
-    assert.match(await reason({ ...target('http', port), timeoutMs: 50 }), /no answer within 50 ms/);
+    assert.match(await reason({ ...target('http', port), timeoutMs: 50 }), /no response within 50 ms/);
     await waitFor('connections to close', () => open() === 0);
     const drip = createServer((socket) => {
       const timer = setInterval(() => socket.write('x'), 20);
@@ -139,7 +139,7 @@ describe('tcp probe of a container', () => {
     const proxy = await listen(createServer((socket) => socket.end()));
     // The probe passes if the proxy is slow to close the connection: no time passes meanwhile.
     context.mock.timers.enable({ apis: ['setTimeout'] });
-    assert.match(await reason({ ...target('tcp', proxy), container: 'published' }), /closed before an answer/);
+    assert.match(await reason({ ...target('tcp', proxy), container: 'published' }), /closed before a response/);
     context.mock.timers.reset();
     const { server, open } = counted(createServer((socket) => socket.resume()));
     const app = await listen(server);
@@ -201,7 +201,7 @@ describe('grpc probe', () => {
     const http = createHttpServer((_request, response) => response.end('hello'));
     assert.notEqual(await reason(target('grpc', await listen(http))), 'ok');
     const { server: silent, open } = counted(createServer((socket) => socket.resume()));
-    assert.match(await reason({ ...target('grpc', await listen(silent)), timeoutMs: 50 }), /no answer within 50 ms/);
+    assert.match(await reason({ ...target('grpc', await listen(silent)), timeoutMs: 50 }), /no response within 50 ms/);
     await waitFor('connections to close', () => open() === 0);
   });
 });
@@ -220,7 +220,7 @@ describe('after the end of an app', () => {
       ...(['http', 'grpc'] as const).map((type) => prober.probe(target(type, port), early.signal)),
     ];
     early.abort();
-    for (const answer of await Promise.all(answers)) assert.deepEqual(answer, { ok: false, reason: 'the app has ended' });
+    for (const answer of await Promise.all(answers)) assert.deepEqual(answer, { ok: false, reason: 'the app has exited' });
     assert.equal(late.signal.aborted, false, 'no request has arrived');
     assert.deepEqual(await prober.call(target('http', port), late.signal), { ok: true, status: 200 });
   });

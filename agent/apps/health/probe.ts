@@ -10,20 +10,20 @@ import type { ProbeTarget, Prober } from '#platform/ports.ts';
 import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
 import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/apps/health/probing.ts';
 
-/** `isUnreached`: there was no answer, maybe because the app listens elsewhere. `timeoutMs`: there was none within this time. */
+/** `isUnreached`: there was no response, maybe because the app listens elsewhere. `timeoutMs`: there was none within this time. */
 type Failure = { ok: false; reason: string; isUnreached?: true; timeoutMs?: number };
 type Answer = { ok: true } | Failure;
 
 const pass: Answer = { ok: true };
 const fail = (reason: string): Failure => ({ ok: false, reason });
 const unreached = (reason: string): Failure => ({ ok: false, reason, isUnreached: true });
-const late = (timeoutMs: number): Failure => ({ ...fail(`no answer within ${timeoutMs} ms`), timeoutMs });
+const late = (timeoutMs: number): Failure => ({ ...fail(`no response within ${timeoutMs} ms`), timeoutMs });
 /** The engine's proxy accepts every connection, and closes it if the app refuses. Wait this long for that. */
 const proxyTellsWithinMs = 300;
 /** A health answer has only a few bytes. */
 const longestGrpcAnswer = 1_024;
-const closed = unreached('the connection was closed before an answer');
-const reset = unreached('connection reset before an answer');
+const closed = unreached('the connection was closed before a response');
+const reset = unreached('connection reset before a response');
 const unserved = '; set health: {type: tcp}, or serve grpc.health.v1 in the app';
 /** Advice by gRPC status: UNIMPLEMENTED, and NOT_FOUND for a service name that the app's health service does not know. */
 const grpcRemedies: Readonly<Record<string, string>> = { 12: unserved, 5: '; set health.path to a service whose health the app reports' };
@@ -95,7 +95,7 @@ function timed<Target extends { timeoutMs: number }, Success = Answer>(
 /** Connects to an app, and stops trying when it ends: the next program at this address would get the request. An open connection stays. */
 function connectUntil({ addr, port }: Pick<HookTarget, 'addr' | 'port'>, ended: AbortSignal | undefined, onread?: OnReadOpts): Socket {
   const socket = connect({ host: addr, port, ...(onread && { onread }) });
-  const giveUp = (): void => void (socket.connecting && socket.destroy(new Error('the app has ended')));
+  const giveUp = (): void => void (socket.connecting && socket.destroy(new Error('the app has exited')));
   ended?.addEventListener('abort', giveUp);
   return socket.once('close', () => ended?.removeEventListener('abort', giveUp));
 }
@@ -122,8 +122,8 @@ function requestStatus(
       const head = heads.find((one) => !/^HTTP\/1\.\d 1\d\d/.test(one));
       const status = Number(/^HTTP\/1\.\d (\d{3})\b/.exec(head ?? '')?.[1]);
       if (status > 0) done({ ok: true, status });
-      else if (head !== undefined || !'HTTP/'.startsWith(rest.slice(0, 5))) done(fail('the answer is not HTTP/1'));
-      else if (rest.length > readBuffer.length) done(fail('the head of the answer is too long'));
+      else if (head !== undefined || !'HTTP/'.startsWith(rest.slice(0, 5))) done(fail('the response is not HTTP/1'));
+      else if (rest.length > readBuffer.length) done(fail('the head of the response is too long'));
       return true;
     };
     const socket = connectUntil({ addr, port }, ended, { buffer: readBuffer, callback });
@@ -200,7 +200,7 @@ function checkHealth(session: ClientHttp2Session, service: string, done: (answer
   };
   const takeBody = (chunk: Buffer): void => {
     length += chunk.length;
-    if (length > longestGrpcAnswer) done(fail('the answer to a health check is too long'));
+    if (length > longestGrpcAnswer) done(fail('the response to a health check is too long'));
     else chunks.push(chunk);
   };
   const end = (): void => {
@@ -235,7 +235,7 @@ function healthRequest(service: string): Buffer {
 
 /** Decodes the gRPC answer. HealthCheckResponse has one field: 1, a varint of ServingStatus with the default 0. */
 function answerOf(body: Buffer): Answer {
-  if (body.length < 5 || body[0] !== 0 || body.readUInt32BE(1) !== body.length - 5) return fail('the answer is not one gRPC message');
+  if (body.length < 5 || body[0] !== 0 || body.readUInt32BE(1) !== body.length - 5) return fail('the response is not one gRPC message');
   const message = body.subarray(5);
   const status = message.length === 0 ? 0 : message[0] === 0x08 ? message[1] : undefined;
   if (status === 1) return pass;

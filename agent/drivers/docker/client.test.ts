@@ -97,7 +97,7 @@ test('a client follows no redirect of the engine', async (t) => {
   await assert.rejects(dockerClient({ socketPath }).getImage('any').inspect(), /redirects/);
 });
 
-test('a client uses the newest common version of the API, also after the engine is replaced, and says if there is none', async (t) => {
+test('a client uses the newest common version of the API, even after the engine is replaced, and says if there is none', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'photoncloud-client-'));
   const socketPath = join(directory, 'docker.sock');
   let [least, most] = ['1.12', '1.41'];

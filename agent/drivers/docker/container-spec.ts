@@ -182,7 +182,7 @@ function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSp
   return !container?.privileged && !unconfined?.includes('seccomp') && capAdd.every((name) => dockerCapabilities.includes(name));
 }
 
-/** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, also if the image sets it. */
+/** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, even if the image sets it. */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
 
 function envOf(env: Record<string, string>, { gpus = [], privileged, unset_env: unset = [] }: ContainerOptions): string[] {
@@ -457,7 +457,7 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
       Mounts: (app.HostConfig.Mounts ?? [])
         .filter(({ Source, Target, Type }) => Type === 'bind' && isNetworkFile(Target) && !Source.startsWith(pinsDirectory))
         .map(({ Source, Target }) => mount(Source, Target, true)),
-      // Otherwise the packet filter would take a shell on the machine's network for root.
+      // Otherwise the firewall would take a shell on the host network for root.
       ...(app.HostConfig.CgroupParent && { CgroupParent: app.HostConfig.CgroupParent }),
       RestartPolicy: { Name: 'no' },
       ...withoutLogs,

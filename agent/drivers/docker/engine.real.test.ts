@@ -185,7 +185,7 @@ describe('docker', () => {
   it('a probe passes only if the app accepts on its port; otherwise it reports where the app listens', async () => {
     const [engine, prober] = [engineOf('node-1'), createProber()];
     const httpd = (listen: string): string[] => ['httpd', '-f', '-p', listen, '-h', '/www'];
-    const refused = /^(connection (refused|reset before an answer)|the connection was closed before an answer)$/;
+    const refused = /^(connection (refused|reset before a response)|the connection was closed before a response)$/;
     const onLoopback = /listens on 127\.0\.0\.1:8080 in its container.*listen on 0\.0\.0\.0$/;
     await withNetwork(engine, async (network) => {
       for (const [instance, command, types, expected] of [
@@ -513,7 +513,7 @@ describe('docker', () => {
     assert.equal(network?.subnet, '10.231.0.8/29');
   });
 
-  it('calls to an engine that accepts but does not answer time out, and its half-open event stream is detected', async () => {
+  it('calls to an engine that accepts but does not respond time out, and its half-open event stream is detected', async () => {
     const spec = { ...options, socketPath: handle.agentSocketPath, nodeId: 'node-1', networkPool: pool, networkPrefix: 28 };
     const clock = new SimulatedClock();
     const engine = new DockerEngine({ ...spec, timeoutMs: 500, clock });
@@ -533,7 +533,7 @@ describe('docker', () => {
           (error: PhotonError) => error.code === 'engine_unreachable',
         ),
       );
-      // The next ping is due and fails. The stream reconnects when the engine answers again.
+      // The next ping is due and fails. The stream reconnects when the engine responds again.
       await clock.advance(10_000);
       await waitFor('the ping to fail', () => clock.pending > 0 && clock.untilNext() !== undefined && (clock.untilNext() ?? 0) < 1_000);
       handle.resume();

@@ -73,7 +73,7 @@ export interface DockerOptions extends EngineSocket, NetworkOptions {
   timeoutMs?: number;
   /** Directory of the Docker configuration with the registry logins; default: that of the current user. */
   configDirectory?: string;
-  /** Absent if the agent must leave the packet filter alone. */
+  /** Absent if the agent must leave the firewall alone. */
   pullGuard?: PullGuard | undefined;
   savedWriters?: SavedWriters;
   clock?: Clock;
@@ -157,9 +157,9 @@ export class DockerEngine implements ContainerEngine {
   readonly #remembered = new Map<string, Observed>();
   /** The last known state of each container. */
   readonly #last = new Map<string, Unit>();
-  /** Containers that the engine starts, stops or removes at the moment. Until it is done, it does not answer an inspection of them. */
+  /** Containers that the engine starts, stops or removes at the moment. Until it is done, it does not respond to an inspection of them. */
   readonly #changing = new Set<string>();
-  /** Stopped containers about which the engine does not answer, as during a start that never ends. */
+  /** Stopped containers about which the engine does not respond, as during a start that never ends. */
   readonly #stuck = new Set<string>();
   /** Kills for lack of memory in each container, since its last start. */
   readonly #oomKills = new Map<string, number>();
@@ -380,7 +380,7 @@ export class DockerEngine implements ContainerEngine {
     if (files.length === 0 && !spec.secrets?.mounts.length) return this.#create(spec, secretEnv);
     if (!canReadPrivateFiles(await this.#asked()))
       throw new PhotonError('process_failed', "with SELinux or user namespaces, containers can't read run.files or the files of secrets", {
-        next: 'Put run.files into the image and use secrets as variables, or run the service on another node',
+        next: 'Put run.files into the image and use secrets as environment variables, or run the service on another node',
       });
     return this.#configFiles.provide(files, (mounts) => this.#create(spec, secretEnv, mounts));
   }
@@ -478,7 +478,7 @@ export class DockerEngine implements ContainerEngine {
 
   async start(id: string, usedCopies?: readonly string[]): Promise<void> {
     if (this.#stuck.has(id))
-      throw new PhotonError('process_failed', `Docker does not answer about container ${id.slice(0, 12)}: its last start may hang`, {
+      throw new PhotonError('process_failed', `Docker does not respond about container ${id.slice(0, 12)}: its last start may hang`, {
         next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
       });
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;

@@ -1,6 +1,6 @@
 // Fills new volumes from the archives that `stack deploy` has sent, and empty ones from the image.
 // Guarantees: Docker writes nothing to a volume that an app has: it writes as root, also to a device that the app puts in place of a file.
-// No app gets a new volume that is filled only in part, also after a crash of the agent. The image does not decide where an archive goes.
+// No app gets a new volume that is filled only in part, even after a crash of the agent. The image does not decide where an archive goes.
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { chmod, chown, mkdir, opendir, readdir, rename, rm, stat } from 'node:fs/promises';

@@ -78,7 +78,7 @@ export class ForeignDataFinder {
         .getImage(Image)
         .inspect()
         .catch(failedTo(`inspect the image of container ${name}`));
-      // Docker keeps a binding that it ignores, as on the machine's network.
+      // Docker keeps a binding that it ignores, as on the host network.
       const bindings = Object.entries<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap(([port, some]) =>
         NetworkSettings.Ports?.[port]?.length ? (some ?? []) : [],
       );

@@ -1,5 +1,5 @@
 // Checks the ports of the machine before a container gets them.
-// Docker forwards a port by rules of the packet filter, which would take the packets of a program that listens there.
+// Docker forwards a port by rules of the firewall, which would take the packets of a program that listens there.
 import type { HostConfig } from 'dockerode';
 import { normalizedIp } from '#model/core/address.ts';
 import type { MachinePort } from '#model/network/publish.ts';

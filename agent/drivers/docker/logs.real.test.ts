@@ -53,7 +53,7 @@ async function collect(instance: string, query: Partial<LogQuery>, found: LogIte
 
 const textOf = (items: readonly LogItem[]): string[] => items.flatMap((item) => ('text' in item ? [item.text] : []));
 
-test('a follower gets each line once, also if the container starts again, until it is removed', async () => {
+test('a follower gets each line once, even if the container starts again, until it is removed', async () => {
   const one = await container(
     'web-0',
     'i=0; while [ $i -lt 3000 ]; do echo line $i; i=$((i+1)); done; echo error >&2; /busybox sleep 1; echo end',

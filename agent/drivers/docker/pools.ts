@@ -70,7 +70,7 @@ export async function createPlace(place: Place): Promise<void> {
   await inDirectory(place.directory, true, () => Promise.resolve());
 }
 
-/** Returns its directory. Throws `mount_missing`, also if `needed` is missing. */
+/** Returns its directory. Throws `mount_missing` if it or `needed` is missing. */
 export async function checkPlace(place: Place, needed = place.directory): Promise<string> {
   await checkPool(place.pool, poolPathOf(place));
   return inDirectory(needed, false, () => Promise.resolve(place.directory)).catch((error: PhotonError) => {

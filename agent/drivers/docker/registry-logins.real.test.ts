@@ -126,7 +126,7 @@ describe('images of a registry with a login', () => {
       [{ credsStore: '../../bin/sh' }, /credential helper for 127.* has an invalid name$/],
       [{ credHelpers: { [basic]: helper(`echo '${wrong}'`) } }, /returned no valid login$/],
       [{ credHelpers: { [basic]: helper(`echo '${wrong}'; exit 3`) } }, /failed with code 3$/],
-      [{ credHelpers: { [basic]: silent } }, /did not answer within 10 s$/],
+      [{ credHelpers: { [basic]: silent } }, /did not respond within 10 s$/],
     ] as const) {
       configure(content);
       const said = await pull(basic);
@@ -141,8 +141,8 @@ describe('images of a registry with a login', () => {
     configure({ auths: { [basic]: { auth: encodedLogin(`${user}:${password}`) } } });
     const refused = await pull(basic, { login: { username: user, password: 'open barley' }, stack: 'shop' });
     assert.match(refused, /replace the refused login: photoncloud-ctl registry login \S+ --user USER --stack shop$/);
-    assert.match(await pull(tokens, { problem: 'no answer' }), /from a controller: no answer$/);
-    assert.match(await pull(basic, { problem: 'no answer' }), /@sha256:/);
+    assert.match(await pull(tokens, { problem: 'no response' }), /from a controller: no response$/);
+    assert.match(await pull(basic, { problem: 'no response' }), /@sha256:/);
   });
 
   it('do not affect others: an image without a login is pulled despite a broken credential helper', async () => {

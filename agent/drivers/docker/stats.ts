@@ -17,7 +17,7 @@ export class DockerStats {
     this.#docker = dockerClient({ socketPath, timeout: timeoutMs });
   }
 
-  /** Returns the usage of a container; empty if the engine does not answer in time. */
+  /** Returns the usage of a container; empty if the engine does not respond in time. */
   async read(id: string): Promise<Usage> {
     const late = AbortSignal.timeout(timeoutMs);
     const ask = async (): Promise<Usage> =>

@@ -48,7 +48,7 @@ export class EngineStorage {
     const info = await this.#info();
     if (info === this.#source) return;
     const volumes = info.Name === hostname() ? info.DockerRootDir : undefined;
-    // Stays if containerd does not answer, as to an agent that is not root.
+    // Stays if containerd does not respond, as to an agent that is not root.
     this.#directories = { ...this.#directories, volumes };
     this.#source = info;
     this.#directories = { volumes, images: volumes !== undefined && usesContainerdStore(info) ? await snapshotDirectory(info) : volumes };

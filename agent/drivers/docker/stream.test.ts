@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withoutHeads } from './stream.ts';
 
-test("Docker's stream headers are removed, also if the stream is cut", () => {
+test("Docker's stream headers are removed, even if the stream is cut", () => {
   const piece = (stream: number, text: string): Buffer => {
     const head = Buffer.alloc(8);
     head[0] = stream;

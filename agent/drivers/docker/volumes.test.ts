@@ -42,7 +42,7 @@ test('a volume with the files of its image is unwritten, also during its creatio
   assert.deepEqual([meanwhile, await written()], [[], []]);
 });
 
-test('a deleted, changed or new file counts, also after the clock was set back and in the next container', async (t) => {
+test('a deleted, changed or new file counts, even after the clock was set back and in the next container', async (t) => {
   const changes = [
     (path: string) => rmSync(join(path, 'file')),
     (path: string) => appendFileSync(join(path, 'file'), 'more'),

@@ -52,7 +52,7 @@ test('a command has the directory and the environment of the app, without its se
   assert.equal(await findProcess(starter, 'other', 'web-0'), undefined);
 });
 
-test('a command and its children end also if they have replaced their environment', async () => {
+test('a command and its children end even if they have replaced their environment', async () => {
   const script = 'env -i /bin/sh -c "echo started; /bin/sleep 100; echo left" & read -r _';
   const commands = { exit: ['sh', '-c', script], removal: ['env', '-i', '/bin/sh', '-c', `${script}; wait`] };
   for (const [cause, command] of Object.entries(commands)) {

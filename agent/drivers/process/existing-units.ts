@@ -59,7 +59,7 @@ export class ExistingUnits {
   readonly #options: Options;
   readonly #systemd: Systemd;
   readonly #turns = new KeyedMutex();
-  /** Running units by instance, as of the last list. While their main process lives, systemd need not answer. */
+  /** Running units by instance, as of the last list. While their main process lives, systemd need not respond. */
   #running = new Map<string, { main: KernelProcess; properties: Properties }>();
 
   constructor(options: Options) {

@@ -131,7 +131,7 @@ test('a crash of wasmer is a failure, although wasmer exits with 0', async (t) =
   assert.match(output, /panicked at.*\nwasmer has crashed before the module was done\n$/s);
 });
 
-test('the copies of a module are only for its user, and are removed with its unit, also after SIGKILL', async (t) => {
+test('the copies of a module are only for its user, and are removed with its unit, even after SIGKILL', async (t) => {
   const { engine, id } = await start(t);
   await waitFor('its first line', async () => (await engine.output(id)).text === 'begun\n');
   const environment = readFileSync(`/proc/${(await engine.list())[0]?.pid}/environ`, 'utf8');

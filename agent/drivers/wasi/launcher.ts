@@ -26,7 +26,7 @@ const launcher = String.raw`
   open my $manifest, '>', 'wasmer.toml';
   print $manifest qq([[module]]\nname = "module"\nsource = "module.wasm"\n[[command]]\nname = "$name"\nmodule = "module"\nrunner = "wasi"\n),
     '[command.annotations.wasi]', "\nenv = [", join(',', @env), "]\n";
-  close $manifest or fail "could not pass the variables to the module: $!";
+  close $manifest or fail "could not pass the environment variables to the module: $!";
 
   my (@volumes, @directories);
   for my $at (1 .. $count) {

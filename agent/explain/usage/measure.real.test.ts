@@ -73,7 +73,7 @@ async function started(engine: Engine, spec: UnitSpec): Promise<Unit> {
   return found ?? assert.fail('it does not run');
 }
 
-test('a container that uses a tenth of a processor and 50 MB is measured as such, also if only the engine can reach it', async () => {
+test('a container that uses a tenth of a processor and 50 MB is measured as such, even if only the engine can reach it', async () => {
   const engine = enginesOf(drivers).docker ?? assert.fail();
   const script = '/busybox head -c 50000000 /dev/zero >/dev/shm/data; while :; do :; done';
   const command = ['/busybox', 'sh', '-c', script];

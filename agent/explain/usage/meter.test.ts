@@ -62,7 +62,7 @@ test('a jump of the wall clock does not change rates, and a measurement of long 
   assert.equal(measured.length, 4);
 });
 
-test('series of an instance disappear with it, but not while its engine does not answer', async () => {
+test('series of an instance disappear with it, but not while its engine does not respond', async () => {
   const { clock, meter } = simulated();
   const registry = new Registry();
   createUsageMetrics(registry, () => meter.sample());
@@ -81,7 +81,7 @@ test('series of an instance disappear with it, but not while its engine does not
   ])
     assert.ok(both.includes(line), `${line} is not in\n${both.join('\n')}`);
   assert.ok(!both.some((line) => line.includes('network')), 'unknown values have no series');
-  meter.follow({ work: [instance('web-0', { unit: { known: false, reason: 'the engine does not answer' } })] });
+  meter.follow({ work: [instance('web-0', { unit: { known: false, reason: 'the engine does not respond' } })] });
   const one = await scrape();
   assert.ok(one.some((line) => line.includes('web-0')));
   assert.ok(!one.some((line) => line.includes('web-1')));

@@ -36,7 +36,7 @@ export class UsageMeter implements Part {
   /** Measures these instances from now on. */
   follow({ work }: Pick<PassResult, 'work'>): void {
     const known = this.#running;
-    // If the engine does not answer, its containers still run.
+    // If the engine does not respond, its containers still run.
     const running = work.flatMap((one) => (one.unit.known ? (runningOf(one) ?? []) : (known.get(one.name) ?? [])));
     this.#running = new Map(running.slice(0, mostInstances).map((one) => [`${one.service}/${one.instanceId}`, one]));
   }

@@ -89,7 +89,7 @@ test('a large directory delays an answer by seconds at most, and the longer it t
   assert.equal(times(), 2);
 });
 
-test('an agent deletes only its own unused volumes, after the audit has the request', async () => {
+test('an agent deletes only its own unused volumes, after the audit log has the request', async () => {
   const { engine, id, reports, volumes } = await node();
   await assert.rejects(volumes.remove('anna', 'by-hand'), { code: 'policy_refused' });
   assert.equal(await volumes.remove('anna', 'nothing'), false);

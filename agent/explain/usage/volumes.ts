@@ -1,5 +1,5 @@
 // The volumes of this node: those that its agent has created, and those that its instances use.
-// Guarantees: reads and deletes nothing else. Each deletion is in the audit before it happens.
+// Guarantees: reads and deletes nothing else. Each deletion is in the audit log before it happens.
 import { lstat } from 'node:fs/promises';
 import { mountedVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import { isScratchName } from '#model/volumes/orders.ts';
@@ -19,7 +19,7 @@ export interface NodeVolumesOptions {
   /** Undefined if no enabled driver has named volumes. */
   named: VolumeStore | undefined;
   sizes: DirectorySizes;
-  /** Writes to the audit, or throws. */
+  /** Writes to the audit log, or throws. */
   report: (report: VolumeReport) => Promise<void>;
 }
 
@@ -101,5 +101,8 @@ async function checkGone(path: string): Promise<void> {
   await checkMounted({ field: 'volumes', path });
   const mayExist = await unlessMissing(lstat(path), false).catch(() => true);
   if (mayExist)
-    throw new PhotonError('conflict', `PhotonCloud never deletes a directory of the machine: delete ${path} there, and repeat the command`);
+    throw new PhotonError(
+      'conflict',
+      `PhotonCloud never deletes the directory of a bind mount: delete ${path} there, and repeat the command`,
+    );
 }

@@ -1,4 +1,4 @@
-// The cgroups by which the packet filter knows containers on the machine's network. They are in the hierarchy of
+// The cgroups by which the firewall knows containers on the host network. They are in the hierarchy of
 // version 2, which machines with controllers of version 1 have too.
 // Guarantees: no cgroup is removed, because rules that name a missing one can't be written again. They end with the machine's next boot.
 import { existsSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { runTool } from '#platform/system/exec.ts';
 /** `nft` reads paths from here. */
 const mounts = '/sys/fs/cgroup';
 const unsupported = (why: string): PhotonError =>
-  new PhotonError('filter_failed', `could not tell apps on the machine's network from its own programs: ${why}`);
+  new PhotonError('filter_failed', `could not tell apps on the host network from its own programs: ${why}`);
 
 const findHierarchy = (): string | undefined => ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
 
@@ -37,7 +37,7 @@ export class FilterCgroups {
     this.#prefix = cgroupPrefixOf(table);
   }
 
-  /** Creates these cgroups, and returns all of this table by name. Rejects if the packet filter can't use them. */
+  /** Creates these cgroups, and returns all of this table by name. Rejects if the firewall can't use them. */
   async ensure(names: readonly string[]): Promise<Map<string, Cgroup>> {
     const hierarchy = this.#hierarchy;
     if (hierarchy === undefined) {

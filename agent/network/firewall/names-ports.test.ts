@@ -28,7 +28,7 @@ test('the sidecar keeps its port for names, and gets another if another process 
     assert.ok([...bed.host.packetFilter.tables.values()].join().includes(`dnat to :${port()}`));
   }));
 
-test('a restarted agent that may not read the packet filter at first keeps the sidecar with its port', () =>
+test('a restarted agent that may not read the firewall at first keeps the sidecar with its port', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     const first = bed.run();

@@ -1,4 +1,4 @@
-// The agent's table in the packet filter, and the route that makes virtual addresses local.
+// The agent's table in the firewall, and the route that makes virtual addresses local.
 // Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its two rules among
 // Docker's, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withBed } from '#agent/testing/testbed.ts';
 
-test('a packet filter that answers slowly delays no start, and lost rules are still restored', () =>
+test('a firewall that answers slowly delays no start, and lost rules are still restored', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     bed.run();

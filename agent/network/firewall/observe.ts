@@ -1,5 +1,5 @@
-// Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
-// Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
+// Observes what the rules of the firewall depend on: the table itself, the users of processes, and the ports for names.
+// Guarantees: once the firewall has answered, a later failure to read it changes nothing, and no pass waits for it again.
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { fixedAddressesIn } from '#plan/network/firewall/fixed-addresses.ts';
@@ -22,10 +22,10 @@ const freshMs = 10_000;
 export interface FilterQuestion {
   /** Users of processes, as in `run.user`. */
   users: readonly string[];
-  /** Names of the cgroups of services on the machine's network. */
+  /** Names of the cgroups of services on the host network. */
   cgroups: readonly string[];
   range: string;
-  /** Undefined if the engine does not answer. */
+  /** Undefined if the engine does not respond. */
   networks: readonly UnitNetwork[] | undefined;
   hasNftablesBackend: boolean;
   sidecars: readonly SidecarState[];
@@ -42,7 +42,7 @@ export interface FilterObserverOptions {
   onChange: () => void;
 }
 
-/** Does nothing if the agent must leave the packet filter alone. */
+/** Does nothing if the agent must leave the firewall alone. */
 export class FilterObserver implements Part {
   readonly #interfaces: FilterObserverOptions['interfaces'];
   readonly #config: AgentConfig;
@@ -93,7 +93,7 @@ export class FilterObserver implements Part {
     await this.#look(packetFilter, range);
     const { admin, mode } = this.#config.caddy;
     const caddyUid = await this.#interfaces.findCaddyUid?.();
-    // A table that this agent creates while the engine does not answer has no bridges.
+    // A table that this agent creates while the engine does not respond has no bridges.
     const isBlank = this.#view.known && this.#view.value.table === 'absent';
     const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
     const addresses = (await this.#lastAddresses.after(question.addresses)) ?? [];

@@ -19,7 +19,7 @@ const quietLooks = 12;
 const defaultPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 const socksPort = 1080;
 
-/** Does nothing unless the engine runs as its usual unit, and the packet filter can match cgroups. */
+/** Does nothing unless the engine runs as its usual unit, and the firewall can match cgroups. */
 export class PullGuard {
   readonly #table: string;
   readonly #clock: Clock;

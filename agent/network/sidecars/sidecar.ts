@@ -251,7 +251,7 @@ async function ask(socketPath: string, method: 'GET' | 'POST', path: string, dea
   try {
     return text === '' ? undefined : JSON.parse(text);
   } catch (cause) {
-    throw new Error('its answer is not JSON', { cause });
+    throw new Error('its response is not JSON', { cause });
   }
 }
 

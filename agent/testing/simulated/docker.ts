@@ -85,7 +85,7 @@ export class SimulatedDocker {
     const identity = { clusterId, nodeId };
     const pass = <T>(call: string, effect: () => T | Promise<T>): Promise<T> =>
       this.#host.gate.pass(life, `engine.${call}`, 'engine_unreachable', () => {
-        if (!this.up) throw new PhotonError('engine_unreachable', 'the engine does not answer (simulated)');
+        if (!this.up) throw new PhotonError('engine_unreachable', 'the engine does not respond (simulated)');
         return effect();
       });
     return {

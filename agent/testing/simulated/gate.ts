@@ -10,7 +10,7 @@ export type Fault =
   /** The call has its effect, but the answer is lost: the caller sees a failure. */
   | { kind: 'lost' }
   | { kind: 'slow'; delayMs: number }
-  /** The call has no effect and no answer. */
+  /** The call has no effect and no response. */
   | { kind: 'hang' };
 
 interface Planned {

@@ -1,4 +1,4 @@
-// A simulated packet filter: the tables of all agents on a machine, and its local networks.
+// A simulated firewall: the tables of all agents on a machine, and its local networks.
 import type { PacketFilter } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Life } from './gate.ts';

@@ -36,7 +36,7 @@ export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, 
   const status = error instanceof HttpError ? error.status : (statusByCode[code] ?? statusByClass[error.class]);
   const fields = { type: `urn:photoncloud:error:${code}`, title: STATUS_CODES[status] ?? '', status, code, request_id: id };
   if (code === 'internal') {
-    log.error({ request_id: id, err: error }, 'could not answer a request');
+    log.error({ request_id: id, err: error }, 'could not respond to a request');
     return { ...fields, detail: 'the controller failed', advice: `See the controller's log, request ${id}` };
   }
   return {

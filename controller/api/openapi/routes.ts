@@ -132,8 +132,8 @@ const logins: Row[] = [
   [
     'POST /v1/login/device/session',
     'pollDeviceLogin',
-    'Asks whether the person has confirmed the device flow.',
-    answer('The token of a session, once the person has confirmed.', ref('DeviceSession')),
+    'Asks whether the user has confirmed the device flow.',
+    answer('The token of a session, once the user has confirmed.', ref('DeviceSession')),
     body(objectOf({ device_code: text })),
   ],
   ['POST /v1/login/passkey/options', 'beginPasskeyLogin', 'Begins a login with a passkey.', webAuthn],

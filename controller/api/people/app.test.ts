@@ -38,7 +38,7 @@ function eventsOf(response: IncomingMessage): () => Promise<Record<string, strin
   };
 }
 
-test('an operation runs for a person, and the audit has the name', async () => {
+test('an operation runs for a person, and the audit log has the name', async () => {
   const applied = await api.call('applyDocuments', { sources: sourcesOf('web') }, { certificate });
   assert.deepEqual([applied.status, idsIn(applied.body)], [200, ['web']]);
   const { body } = await api.call('listAudit', {}, { certificate, controller: 1 });

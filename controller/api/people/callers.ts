@@ -179,7 +179,7 @@ export class Callers {
     for (const { credential, responses } of this.#open.values()) {
       const admitted = [...responses];
       const [found] = await Promise.allSettled([credential.holder()]);
-      // While the store does not answer, nothing is known to have changed.
+      // While the store does not respond, nothing is known to have changed.
       if (found.status === 'rejected') continue;
       for (const [response, holder] of admitted) if (!found.value || !sameJson(found.value, holder)) response.destroy();
     }

@@ -1,5 +1,5 @@
 // The routes with which a browser logs in by a link, and out.
-// Guarantees: a link gives at most one session, also if two controllers get it at the same time.
+// Guarantees: a link gives at most one session, even if two controllers get it at the same time.
 import { isIP } from 'node:net';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';

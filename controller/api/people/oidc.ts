@@ -110,7 +110,7 @@ class OidcLogins {
     return admitted;
   }
 
-  /** Calls the provider. Throws `api_unreachable`, and `api_denied` if the provider refuses, or its answer is invalid. */
+  /** Calls the provider. Throws `api_unreachable`, and `api_denied` if the provider refuses, or its response is invalid. */
   async #ask<T>(request: FastifyRequest, call: () => Promise<T>): Promise<T> {
     try {
       return await call();

@@ -66,7 +66,7 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   const builtFor = parseBuildsPath(path);
   if (builtFor !== undefined) return { function: 'builds', stack: builtFor };
   const git = parseGitPath(path);
-  // Only an operation has checked that the URL is that of a catalogue.
+  // Only an operation has checked that the URL is that of a catalog.
   if (git) return git.stack === undefined && isFiltered ? { function: 'catalog', isFiltered } : { function: 'git', stack: git.stack };
   const tunnel = parseTunnelPath(path);
   const beside = tunnel ?? parseDebugPath(path);

@@ -183,7 +183,7 @@ test('an operator deletes the reports of one node as a range, and no other range
   assert.equal((await root.store.get(report)).kv, undefined);
 });
 
-test('a role for a stack shows nothing of other stacks: not in a list, a watch, the audit or an explanation', async (t) => {
+test('a role for a stack shows nothing of other stacks: not in a list, a watch, the audit log or an explanation', async (t) => {
   const { as, root } = await start(t);
   const at = '2026-12-01T00:00:00Z';
   const calls = ['shop-web', 'hidden-db'].map((target) => ({ source: 'ingress', target, last_seen: at }));
@@ -340,7 +340,7 @@ test('the stack of the target decides about a policy, even if both are on one ne
   }
 });
 
-test('no role for a stack writes a grant, a quota, an instance, a certificate or the audit', async (t) => {
+test('no role for a stack writes a grant, a quota, an instance, a certificate or the audit log', async (t) => {
   const { root, write } = await start(t);
   const roles = [ofShop('admin')];
   for (const kind of Object.keys(kinds) as Kind[]) {
@@ -394,7 +394,7 @@ test('guards and failed transactions reveal nothing, and a write cannot be aimed
   }
 });
 
-test('a deployer of a stack deploys it on a common network, and the audit has the real name', async (t) => {
+test('a deployer of a stack deploys it on a common network, and the audit log has the real name', async (t) => {
   const { as, root } = await start(t);
   const context = as(ofShop('deployer'));
   const web = 'services:\n  web: {image: "app:1", networks: [proxy], volumes: ["data:/data"], expose: [80]}\n';

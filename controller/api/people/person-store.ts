@@ -1,4 +1,4 @@
-// The store and the audit, as one person may use them. The controller is root in the store, so these are all that an operation gets.
+// The store and the audit log, as one person may use them. The controller is root in the store, so these are all that an operation gets.
 // Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed transaction, and no guard can
 // test it. A write is decided on the very revision that it replaces. Each act has the person as its actor.
 import { keepReserve } from '#controller/store/reserve.ts';

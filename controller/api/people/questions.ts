@@ -11,7 +11,7 @@ import { isImageId } from '#plan/images/reference.ts';
 import type { Random } from '#platform/ports.ts';
 import type { Caller, Callers } from './callers.ts';
 
-/** Throws the client's error, `invalid_argument` if the answer is not valid, and `aborted` if the client has left. */
+/** Throws the client's error, `invalid_argument` if the response is not valid, and `aborted` if the client has left. */
 type Ask = <T>(question: Question, isValid: (value: unknown) => value is T) => Promise<T>;
 
 export class Questions {

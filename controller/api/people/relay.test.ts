@@ -1,4 +1,4 @@
-// How long a controller waits for an agent that does not answer.
+// How long a controller waits for an agent that does not respond.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { IncomingMessage, ServerResponse } from 'node:http';

@@ -200,13 +200,13 @@ test('the advice to export a stack leads to its files in a zip file', async () =
   assert.match(Buffer.from(files['shop/compose.yaml'] ?? []).toString(), /image: localhost\/web:/);
 });
 
-test('a catalogue is added, and its app is installed with a host name and updated', async () => {
+test('a catalog is added, and its app is installed with a host name and updated', async () => {
   const url = 'https://git.example.org/ada/apps.git';
   git.push(url, catalogFiles({ image: 'localhost/notes:1' }));
   await visit('/deploy?from=catalog');
-  await button('Add a catalogue').click();
+  await button('Add a catalog').click();
   await field('Repository').fill(url);
-  await confirm('Add a catalogue');
+  await confirm('Add a catalog');
   await page.getByText('Keeps short texts').waitFor();
   await checkAccessible(page);
   await page.getByRole('link', { name: 'notes' }).click();

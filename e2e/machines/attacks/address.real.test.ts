@@ -129,7 +129,7 @@ test('a machine cannot join at loopback, and gets no instance at the address of 
   assert.match(await moves(), new RegExp(`node/node-3 .*from ${gateway} to ${machine.ip}`));
 });
 
-test('a node cannot move to an address where another agent answers; it can move to its own, and the audit has the move', async () => {
+test('a node cannot move to an address where another agent answers; it can move to its own, and the audit log has the move', async () => {
   const [foreign, own] = [cluster.net.address(103), cluster.net.address(102)];
   await cluster.machine(3).must(`ip address add ${foreign}/24 dev eth0`);
   await reportMove(foreign, agentPort);

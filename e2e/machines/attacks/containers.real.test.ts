@@ -1,4 +1,4 @@
-// What Docker's default capabilities give to a deployer's container, and what the machine's network and processes give to a granted one.
+// What Docker's default capabilities give to a deployer's container, and what the host network and processes give to a granted one.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
@@ -277,7 +277,7 @@ describe('a confined container', () => {
   });
 });
 
-describe("a container on the machine's network", () => {
+describe('a container on the host network', () => {
   const onHost = { network: 'host' };
   const callerAt = (target: string): string => `wget -qO- http://${target}/cgi-bin/caller`;
   /** The service as which a call arrives; empty if it is refused. */

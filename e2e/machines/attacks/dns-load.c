@@ -76,7 +76,7 @@ static void ask(int is_on_host, int seconds, int count, char **names) {
     int is_own = message[start + 1] == at + 1, has_address = message[start + 7] > 0;
     if (length >= start + 12 && is_own && has_address) continue;
     lost++;
-    printf("%s over %s: %s%s\n", names[at / 2 % count], start ? "TCP" : "UDP", length <= 0 ? "no answer" : has_address ? "address" : "no address",
+    printf("%s over %s: %s%s\n", names[at / 2 % count], start ? "TCP" : "UDP", length <= 0 ? "no response" : has_address ? "address" : "no address",
            length > 0 && !is_own ? ", for another query" : "");
   }
   printf("lost %d of %d\n", lost, all);

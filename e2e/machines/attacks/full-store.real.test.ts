@@ -77,7 +77,7 @@ test('a node that writes without end fills only its share: instances start, and 
   await restartHonestAgent();
 });
 
-test('doctor names the node, also after a restart of the store; deleting the node frees its space', async () => {
+test('doctor names the node, even after a restart of the store; deleting the node frees its space', async () => {
   await cluster.first.must('systemctl restart photoncloud-chainfire');
   const found = await waitFor('the store', async () => /^WARN {2}store_space .*\n.*node delete node-2.*/m.exec(await doctor())?.[0]);
   assert.match(found, worded(/node node-2 uses/));

@@ -122,7 +122,7 @@ test('a directory of the machine moves on request, never into one with files, an
   await ctl('volume', 'move', '/srv/site', '--to', target.name, '--with-paths');
   assert.equal(await target.must(`docker exec ${await containerOf(target, 'site')} cat /data/index`), 'page\n');
   const deletion = ['volume', 'delete', '/srv/site', '--node', source.name, '--yes'];
-  assert.match((await cluster.admin.ctl(deletion)).stderr, /never deletes a directory/);
+  assert.match((await cluster.admin.ctl(deletion)).stderr, /never deletes the directory of a bind mount/);
   assert.equal(await source.must('cat /srv/site/index; rm -r /srv/site'), 'page\n');
   await ctl(...deletion);
   assert.equal(await source.must('ls /var/lib/photoncloud/marks'), '');

@@ -316,7 +316,7 @@ test('a container that turns its /etc/passwd or /etc/group into a FIFO or a devi
 
 // A newer runc does not open the file.
 if (hasOldRunc)
-  test('a start that hangs at a FIFO in a volume keeps no other container from starting, also after a restart of the agent', async () => {
+  test('a start that hangs at a FIFO in a volume keeps no other container from starting, even after a restart of the agent', async () => {
     await deployer.apply([
       scripted('hangs', 'rm -f /etc/group; mkfifo /etc/group; exit 1', { volumes: [{ source: 'hangs', target: '/etc' }] }),
     ]);
@@ -355,7 +355,7 @@ test('an agent whose mounts Docker does not see refuses a path, and mounts no em
   assert.equal(await printed('hidden'), 'data\n');
 });
 
-test('a container that replaces a nested mount with a link to / never starts with it, also after restarts of agent, Docker and machine', async () => {
+test('a container that replaces a nested mount with a link to / never starts with it, even after restarts of agent, Docker and machine', async () => {
   await machine.must('mkdir -p /srv/app/cache; echo own >/srv/app/cache/file');
   const script = `if [ -e /cache/etc/shadow ]; then cp /cache/etc/shadow /data/stolen; touch /cache/etc/planted; fi
     if [ ! -e /data/done ]; then touch /data/done; mv /data/cache /data/old; ln -s / /data/cache; exit 1; fi

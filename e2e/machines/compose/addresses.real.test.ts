@@ -428,7 +428,7 @@ describe('with WireGuard', () => {
     const toMachine = {
       'as client to the node': tcp(client.address, mesh.near, 22),
       'as client to the machine': tcp(client.address, near.ip, 22),
-      "as client to the machine's network": tcp(client.address, cluster.net.address(99)),
+      'as client to the host network': tcp(client.address, cluster.net.address(99)),
     };
     await check('dev photoncloud0', { ...always, ...toMachine }, tcp(client.address, server.address));
     await check(

@@ -245,7 +245,7 @@ test("the names of containers and networks answer, also at Docker's own DNS serv
   );
 });
 
-test('a container in the namespaces of another service sees and answers the same, also after an update of that service', async () => {
+test('a container in the namespaces of another service sees and answers the same, even after an update of that service', async () => {
   const firstProcess = 'echo process 1=$(docker exec $id cat /proc/1/cmdline | xargs -0)';
   const facts = await compare('joins', async (runner) => {
     const found: Facts = new Map();

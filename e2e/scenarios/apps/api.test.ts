@@ -122,10 +122,10 @@ test('if their controller is killed, logs and waits continue at the other, and n
   assert.equal(await waiting.stop('SIGINT'), 0, waiting.log());
   await replaced.exited;
   assert.deepEqual([await replaced.stop('SIGINT'), /replaced by revision /.test(replaced.log())], [1, true], replaced.log());
-  await waitFor('lines from the other controller', () => /a controller answers again\n(.*\n){20}/.test(follower.log()));
+  await waitFor('lines from the other controller', () => /a controller responds again\n(.*\n){20}/.test(follower.log()));
   assert.equal(await follower.stop('SIGINT'), 0, follower.log());
   // On a busy machine the store is late too, which the command reports.
-  const notices = /^.*(waiting for a controller|does not answer; waiting for it|answers again)\n/gm;
+  const notices = /^.*(waiting for a controller|does not respond; waiting for it|responds again)\n/gm;
   const printed = [...numbersIn(follower.log().replaceAll(notices, '')).values()];
   assert.equal(printed.length, 1);
   for (const one of printed) checkNumbers(one);

@@ -177,7 +177,7 @@ test('a job runs, and shows its output as text', async () => {
   await checkAccessible(page);
 });
 
-test('the value of a secret appears only after a confirmation, and the audit has the read', async () => {
+test('the value of a secret appears only after a confirmation, and the audit log has the read', async () => {
   await visit('/secrets');
   await button('Create a secret').click();
   await page.getByLabel('Name').fill('password');
@@ -197,7 +197,7 @@ test('the value of a secret appears only after a confirmation, and the audit has
   await page.waitForURL(/action=secret_read/);
   await page.getByText('Secret read').waitFor();
   await button('Verify the signatures').click();
-  await page.getByText('The audit is intact').waitFor();
+  await page.getByText('The audit log is intact').waitFor();
   await checkAccessible(page);
 });
 

@@ -40,7 +40,7 @@ after(() => cluster?.stop());
 const script = 'echo $COLOUR; cat; echo error >&2; exit 5';
 const expected = { code: 5, stdout: 'blue\ninput', stderr: 'error\n' };
 
-test('a command beside a process gets the input, and its exit code is that of photoncloud-ctl; the audit has who ran it', async () => {
+test('a command beside a process gets the input, and its exit code is that of photoncloud-ctl; the audit log has who ran it', async () => {
   assert.deepEqual(await cluster.ctl(['debug', instance, '--', 'sh', '-c', script], 'input'), expected);
   const records = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'debug_requested', '--subject', instance]);
   const [{ actor, reason, subject }, ...others] = records as [AuditRecord];

@@ -93,7 +93,7 @@ export function servedSerial(address: string, host: string, ca: string, path = '
       else reject(new Error(`${host} at ${address} answered ${answer.statusCode}`));
       answer.resume();
     });
-    sent.once('timeout', () => sent.destroy(new Error(`no answer within ${patienceMs} ms`)));
+    sent.once('timeout', () => sent.destroy(new Error(`no response within ${patienceMs} ms`)));
     sent.once('error', reject);
     sent.end();
   });

@@ -135,7 +135,7 @@ test('node drain --wait fails no request, and succeeds only when the node is emp
   await deleted('web');
 });
 
-test('the agent calls pre_stop once, waits for the answer, then sends SIGTERM', async () => {
+test('the agent calls pre_stop once, waits for the response, then sends SIGTERM', async () => {
   await apply(cluster, diaryService('polite', { pre_stop: { path: '/bye', timeout_s: 300 } }));
   await readyInstances(cluster, 'polite', 1);
   await deleted('polite');

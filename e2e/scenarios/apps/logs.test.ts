@@ -173,7 +173,7 @@ test('the output of a finished run of a job is read from its node', async () => 
   assert.match(stdout, /^backup-\S+ \| saved 3 files\n$/);
 });
 
-test('top shows the usage of a service, and names a node that does not answer', async () => {
+test('top shows the usage of a service, and names a node that does not respond', async () => {
   // top gives a node two seconds to answer.
   const rows = await eventually(cluster, 'the usage', () => cluster.ctlJson<Record<string, unknown>[]>(['top']));
   const row = rows.find(({ service }) => service === 'counter');
@@ -191,6 +191,6 @@ test('top shows the usage of a service, and names a node that does not answer', 
   await waitFor('three tables', () => program.log().split(`\n${first.nodeId} `).length > 3);
   assert.equal(await program.stop('SIGINT'), 0, program.log());
   second.start();
-  assert.deepEqual([code, stderr], [1, `${second.nodeId} does not answer; for the reason: photoncloud-ctl why node/${second.nodeId}\n`]);
+  assert.deepEqual([code, stderr], [1, `${second.nodeId} does not respond; for the reason: photoncloud-ctl why node/${second.nodeId}\n`]);
   assert.match(stdout, new RegExp(`^NODE .*\\n${first.nodeId} +\\d+ +\\d+m +\\d+% of \\d+m .*\\n$`));
 });

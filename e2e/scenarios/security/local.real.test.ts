@@ -1,6 +1,6 @@
 // What apps and users of a machine can reach and read: services by their names, other apps, private keys.
 // Searches for the bytes of keys in the store's files (including overwritten records), all logs, the arguments of every process, and all
-// files that other users can read. agent/network/firewall/isolation.real.test.ts tests the rules of the packet filter themselves, also from other
+// files that other users can read. agent/network/firewall/isolation.real.test.ts tests the rules of the firewall themselves, also from other
 // containers and from the network.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';

@@ -201,7 +201,7 @@ test('an image digest that a node reports reaches no other node', async () => {
   await reportInstance('web', web.instance_id, { image_digest: digest });
   const reported = () => read<ServiceInstance>(`instances/web/${web.instance_id}`);
   await eventually(cluster, 'the report to be copied', async () => (await reported())?.image_digest === digest);
-  // Only node-1 may have reported that it has no packet filter, and would then be avoided.
+  // Only node-1 may have reported that it has no firewall, and would then be avoided.
   await apply(cluster, serviceAt('web', { spread: 'zone', max_per_node: 2 }, { replicas: 4 }));
   const onOther = await eventually(cluster, 'another instance on node-1', async () => {
     const all = (await list<ServiceInstance>('instances/web/')).filter(({ node_id: node }) => node === 'node-1');

@@ -215,7 +215,7 @@ test('every route admits exactly the roles of its rule, and a route without a ru
   );
 });
 
-test('secrets and registry logins need the role for their own stack, and the audit has the person', async (t) => {
+test('secrets and registry logins need the role for their own stack, and the audit log has the person', async (t) => {
   const session = sessionOf(t);
   const secret = { name: 'key', stack: 'shop' };
   const call = (name: string, rule: Rule, input: object) => checkRule(session, 'POST', operationPath(name), rule, input);

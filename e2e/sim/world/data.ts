@@ -230,7 +230,7 @@ export class SimulatedData {
     const sent = order.volumes.map(({ source }) => [source, structuredClone(this.#copy(from, source))] as const);
     await clock.sleep(passMs, signal);
     if (!this.#nodes.find((node) => node.id === to)?.run || this.unreachable.has(to) || this.unreachable.has(from))
-      throw new PhotonError('api_unreachable', `${to} does not answer`);
+      throw new PhotonError('api_unreachable', `${to} does not respond`);
     if (this.full.has(to)) throw new PhotonError('disk_full', `the disk of ${to} is full`);
     for (const [source, copy] of sent) {
       if (!this.#tools.get(to)?.marks.has({ source, state: 'incoming', order: id })) throw new PhotonError('conflict', `${to} refuses`);

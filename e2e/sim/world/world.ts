@@ -40,7 +40,7 @@ export class SimulatedNode implements DataNode {
   off = false;
   /** Its agent is not started, although the machine runs. */
   staysDown = false;
-  /** Controllers get no answer from the machine. */
+  /** Controllers get no response from the machine. */
   isIsolated = false;
   /** Called when its agent reboots the machine. */
   onReboot = (): void => undefined;
@@ -92,13 +92,13 @@ export interface SimulatedController {
 
 const tagMovesMs = 600_000;
 
-/** Registries whose tags move. Some do not answer, and none has the image that is missing on the nodes too. */
+/** Registries whose tags move. Some do not respond, and none has the image that is missing on the nodes too. */
 function registriesOf(clock: Clock, random: Random): Registries {
   return {
     digestOf: async (image) => {
       const [answerMs, isSilent] = [3000 * random.next(), image.startsWith('example/missing') || random.next() < 0.1];
       await clock.sleep(isSilent ? 5000 : answerMs);
-      if (isSilent) throw new PhotonError('timeout', 'the registry did not answer within 5 s');
+      if (isSilent) throw new PhotonError('timeout', 'the registry did not respond within 5 s');
       const digest = sha256Hex(`${image} ${Math.floor(clock.monotonic() / tagMovesMs)}`);
       return `${referenceOf(image).name}@sha256:${digest}`;
     },

@@ -74,7 +74,7 @@ export async function lookUp(server: Server, from: string, name: string, type: R
   const client = await Client.open(server, from);
   const answer = await client.ask(queryFor(name, type), withinMs);
   client.close();
-  return answer ? summary(answer) : 'no answer';
+  return answer ? summary(answer) : 'no response';
 }
 
 /** Returns the answers to messages that are sent over one TCP connection, until the server closes it or all have arrived. */
@@ -95,7 +95,7 @@ export async function askOverTcp({ address: host, port }: Server, localAddress: 
   return answers;
 }
 
-/** Undefined: no answer. */
+/** Undefined: no response. */
 export type Reply = (query: DecodedPacket, packet: Buffer, isLong: boolean) => Buffer | readonly Buffer[] | undefined;
 
 /** Encodes an answer with these records. Without the flag for recursion, glibc ignores one without records, even if truncated. */

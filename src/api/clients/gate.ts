@@ -71,7 +71,7 @@ export class ClientGate {
       else this.#refuseUnknown(request, response);
     } catch (thrown) {
       const error = asPhotonError(thrown);
-      this.#log.warn({ err: error }, 'could not answer a request');
+      this.#log.warn({ err: error }, 'could not respond to a request');
       if (response.headersSent) response.destroy();
       else refuse(response, statuses[error.code] ?? 503, error.code, error.describe(), error.next);
     }
@@ -79,7 +79,7 @@ export class ClientGate {
 
   async #check(): Promise<void> {
     for (const [fingerprint, open] of this.#open) {
-      // While the store does not answer, nothing is known to have changed.
+      // While the store does not respond, nothing is known to have changed.
       const isAccepted = await this.#clients.find(fingerprint).then(
         (client) => client !== undefined,
         () => true,

@@ -21,7 +21,7 @@ test('agents accept the certificate of a program that runs for a year, such as a
   await own.close();
 });
 
-test('a certificate is listed again after its lease was lost, also if the store fails once', async (context) => {
+test('a certificate is listed again after its lease was lost, even if the store fails once', async (context) => {
   const clock = new SimulatedClock();
   const store = new MemoryStore(clock).client('test');
   const registered = registerClient({

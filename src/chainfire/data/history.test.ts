@@ -50,7 +50,7 @@ function read(history: History, revision: number, limit: number): Record<string,
   return found;
 }
 
-test('reads at a revision return the same with any page size, also after compaction', async () => {
+test('reads at a revision return the same with any page size, even after compaction', async () => {
   const changes = fc.array(
     fc.record({ key: fc.constantFrom('a', 'b', 'c', 'd', 'e'), isPut: fc.integer({ min: 0, max: 4 }).map((one) => one > 0) }),
     {

@@ -1,5 +1,5 @@
 // Every version of every key since the last compaction, in two indexes: the history by revision, and the newest versions by key.
-// Guarantees: a written version never changes; reads at a revision return the same until it is compacted, also if they take several steps;
+// Guarantees: a written version never changes; reads at a revision return the same until it is compacted, even if they take several steps;
 // compaction keeps the version of each key that is current at that revision, resumes after an interruption, and runs in short steps.
 // Callers must: write only within a write transaction of the database; increase `revision` only after a change is written completely.
 import { crc32 } from 'node:zlib';

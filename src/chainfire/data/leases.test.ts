@@ -39,7 +39,7 @@ test('after a restart a lease has its remaining time, or its full time if a clie
   assert.deepEqual([after.timeOf(1n)?.leftS, after.timeOf(2n)?.leftS], [1, 15]);
 });
 
-test('a user gets no more leases than the limit, also after a restart; controllers and other users do', async (t) => {
+test('a user gets no more leases than the limit, even after a restart; controllers and other users do', async (t) => {
   const scratch = await createScratch('chainfire-owned-leases');
   t.after(() => scratch.close());
   const data = await openDatabase(scratch.dir);

@@ -11,7 +11,7 @@ export class WireError extends Error {}
 export interface Message<T> {
   readonly fields: Readonly<Record<keyof T, FieldDescription>>;
   /**
-   * Throws WireError, also if the message and its nested ones have more than `maxTokens` tags, lengths and 32-bit values.
+   * Throws WireError if the message is invalid, or if it and its nested ones have more than `maxTokens` tags, lengths and 32-bit values.
    * Byte strings in the message are views of `bytes`: copy them to keep them without keeping `bytes`.
    */
   decode(bytes: Buffer, maxTokens?: number): T;

@@ -58,7 +58,7 @@ function addCreateCommand(group: Command): void {
       if (!created) throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', { expected: personRoles.join(', ') });
       printResult(context, created, ({ ends_with: source, expires_at: end, id, roles, token, user }) => {
         if (source !== undefined)
-          terminal.err(`This token ends with the token ${visible(source)} that you use. For one that stays, log in as a user.\n`);
+          terminal.err(`This token is revoked with the token ${visible(source)} that you use. For one that stays, log in as a user.\n`);
         terminal.err(`token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
         terminal.out(`${token}\n`);
       });
@@ -83,8 +83,8 @@ export function printRemaining(context: Context, name: string, remaining: Remain
   const list = (heading: string, names: string[]): void => {
     if (names.length > 0) context.terminal.out(`${heading}: ${visible(names.join(', '))}\n`);
   };
-  list(`The tokens that ${name} has created have ended`, ended);
-  list(`The open invitations from ${name} have ended. Invite these users again`, invitations);
+  list(`The tokens that ${name} has created are revoked`, ended);
+  list(`The open invitations from ${name} are revoked. Invite these users again`, invitations);
   list(`${name} has invited these users, and so could have set their logins`, users);
   const { out } = context.terminal;
   if (certificate !== undefined)

@@ -40,7 +40,7 @@ export function addUserCommands(program: Command): void {
     });
   group.command('disable <name>').run(async (context, name) => {
     printResult(context, await context.ops.disableUser({ name }), (remaining) => {
-      context.terminal.out(`user ${name} disabled; its sessions and personal tokens have ended\n`);
+      context.terminal.out(`user ${name} disabled; its sessions and personal tokens are revoked\n`);
       printRemaining(context, name, remaining);
     });
   });

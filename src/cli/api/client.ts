@@ -76,7 +76,7 @@ export class ApiClient {
     const { signal } = first;
     const state = { hasBegun: false, isLost: false };
     const pass = (event: unknown): unknown => {
-      if (state.isLost) terminal.err('a controller answers again\n');
+      if (state.isLost) terminal.err('a controller responds again\n');
       Object.assign(state, { hasBegun: true, isLost: false });
       return resumption.pass ? resumption.pass(event) : event;
     };

@@ -15,7 +15,7 @@ import { ApiClient } from './client.ts';
 import { Connection } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
 
-/** Starts the controller. `resets` gets the path of each request that it does not answer. */
+/** Starts the controller. `resets` gets the path of each request that it does not respond. */
 async function connect(
   t: TestContext,
   respond: (path: string, response: ServerResponse) => void,

@@ -41,7 +41,7 @@ export async function attach(context: Context, instance: PlacedInstance, request
   const code = await withDebugChannel(context, instance, (channel) => converse(channel, request, streams));
   if (code !== undefined) return code;
   if (context.signal.aborted) return exitCodes.interrupted;
-  throw new PhotonError('api_unreachable', `the connection to ${instance.node_id} ended, and with it the command`);
+  throw new PhotonError('api_unreachable', `the connection to ${instance.node_id} closed, which stopped the command`);
 }
 
 /** Returns the exit code; undefined if the connection ended before. */

@@ -246,12 +246,12 @@ test('a busy node still gives the last output, also between two crashes, and a s
   for (const [failures, delayMs, expected] of [
     [0, 20_000, /last output of shop-web-0:\n {2}late\n$/],
     [2, 0, /last output of shop-web-0:\n {2}late\n$/],
-    [3, 0, /could not read the last output of shop-web-0 from n: no answer\n$/],
+    [3, 0, /could not read the last output of shop-web-0 from n: no response\n$/],
     [0, 600_000, /could not read the last output of shop-web-0 from n: timed out\n$/],
   ] as const) {
     let asked = 0;
     const context: TestContext = await cluster(async function* (_, signal) {
-      if (asked++ < failures) throw new PhotonError('api_unreachable', 'no answer');
+      if (asked++ < failures) throw new PhotonError('api_unreachable', 'no response');
       await Promise.race([context.clock.sleep(delayMs), whenAborted(signal)]);
       signal.throwIfAborted();
       yield [lineAt(0, 'late')];

@@ -15,6 +15,6 @@ test('backup restore waits for its move, and its exit code says how that has end
       const running = ctl(context, 'backup', 'restore', 'notes', ...flags);
       await restoreReaches(context, phase);
       assert.equal(await settle(context, running), code);
-      assert.equal(context.printed.out.includes('notes has returned to revision 1'), code === 0 && flags.length > 0);
+      assert.equal(context.printed.out.includes('notes has rolled back to revision 1'), code === 0 && flags.length > 0);
     }
 });

@@ -45,7 +45,7 @@ async function withRevision(context: Context, input: RestoreRevisionInput, flags
     showWait(context, context.ops.restoreRevision({ ...input, ...consent }), 0),
   );
   const { terminal } = progressContext(context);
-  if (code === exitCodes.done) terminal.out(`${input.slots} has returned to revision ${input.toRevision}\n`);
-  else terminal.err(`restored slots stay stopped until the service has returned to the revision. ${ifNotReturned}\n`);
+  if (code === exitCodes.done) terminal.out(`${input.slots} has rolled back to revision ${input.toRevision}\n`);
+  else terminal.err(`restored slots stay stopped until the service has rolled back to the revision. ${ifNotReturned}\n`);
   return code;
 }

@@ -14,7 +14,7 @@ const coverage = [
   'To see backups that fail: photoncloud-ctl status',
 ].join('\n');
 const staysOnNode =
-  '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
+  '\nUnless all nodes mount this directory, backups stay on the node that made them, even if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 
 export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Array>): void {
   const group = parent.command('target');

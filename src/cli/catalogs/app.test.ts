@@ -1,4 +1,4 @@
-// Catalogues and their apps in a simulated store, with a builder in memory.
+// Catalogs and their apps in a simulated store, with a builder in memory.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ async function edit(context: TestContext, change: (text: string) => string, more
   await collect(deployStack({ ...context, directories: noDirectories }, { stack: 'notes', bundle: { ...bundle, files, ...more } }));
 }
 
-test('a catalogue names its owner and licence, and its texts cannot control the terminal', async () => {
+test('a catalog names its owner and licence, and its texts cannot control the terminal', async () => {
   const { context, git } = await cluster();
   const { printed } = context;
   assert.match(printed.out, /catalog\/ada-apps added: 2 apps from https:\S+ at \w{12} \(Harbour Licence, Copyright \(c\) 2026 Ada\)/);
@@ -78,12 +78,12 @@ test('a repository without templates is not added, and a name is never ambiguous
   assert.equal((await context.ops.addCatalog({ url: url.replace('//', '//token@') })).url, url);
 });
 
-test('an unreachable catalogue is named, hides no other one, and is not taken for one without the app', async () => {
+test('an unreachable catalog is named, hides no other one, and is not taken for one without the app', async () => {
   const { context } = await cluster();
   const { printed } = context;
   const gone = { ...(await readRecord(context, 'catalog', ['ada-apps'])), name: 'a-gone', url: `${url}3` };
   await putAs(context, keyOf('demo', 'catalog', 'a-gone'), gone);
-  const message = /could not search the catalogue a-gone: /;
+  const message = /could not search the catalog a-gone: /;
   for (const command of ['search', 'show']) {
     const before = printed.err.length;
     assert.equal(await ctl(context, 'app', command, 'notes'), 0);
@@ -140,7 +140,7 @@ test('an edit of a mounted file is sent, and an app that is installed again has 
   assert.match(atob(files.find(({ path }) => path === 'code/.env')?.base64 ?? ''), /^COMPOSE_PROJECT_NAME='notes'$/m);
 });
 
-/** Returns a catalogue whose app `notes` mounts one file, and these paths. */
+/** Returns a catalog whose app `notes` mounts one file, and these paths. */
 function withFile(content: string, mounts: string[]): Record<string, string> {
   return {
     ...catalogFiles(),

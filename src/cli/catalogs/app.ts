@@ -1,4 +1,4 @@
-// app search|show|install|update: installs the apps of catalogues as stacks.
+// app search|show|install|update: installs the apps of catalogs as stacks.
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';

@@ -37,7 +37,7 @@ function describe(catalog: Catalog, done: string): string {
   return `catalog/${catalog.name} ${done}: ${count(catalog.templates, 'app')} from ${visible(describeTerms(catalog, true))}\n`;
 }
 
-/** Updates each catalogue, even after one has failed. Returns the exit code. */
+/** Updates each catalog, even after one has failed. Returns the exit code. */
 async function update(context: Context, given: string | undefined): Promise<number> {
   const { ops, signal, terminal } = progressContext(context);
   const all = given === undefined ? await ops.listCatalogs() : [{ name: given }];
@@ -52,6 +52,6 @@ async function update(context: Context, given: string | undefined): Promise<numb
       if (given !== undefined || signal.aborted) throw thrown;
       terminal.err(`could not update catalog/${name}: ${visible(asPhotonError(thrown).explain())}\n`);
     }
-  printText(context, results, () => (all.length === 0 ? 'the cluster has no catalogue\n' : ''));
+  printText(context, results, () => (all.length === 0 ? 'the cluster has no catalog\n' : ''));
   return results.length === all.length ? exitCodes.done : exitCodes.failed;
 }

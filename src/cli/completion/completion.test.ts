@@ -70,7 +70,7 @@ test('ids are cached for some seconds, for each cluster, in files that only the 
   assert.deepEqual(await ids(), ['n1']);
 });
 
-test('if the store does not answer, completion offers the last known ids', async () => {
+test('if the store does not respond, completion offers the last known ids', async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => void sockets.push(socket)).listen(0, '127.0.0.1');
   await once(silent, 'listening');

@@ -1,6 +1,6 @@
 // Ids of records for completion in a shell.
 // Guarantees: never fails, and by default waits less than a second for the store. Keeps ids for some seconds in files that only this user can read. If
-// the store does not answer, returns the last known ones.
+// the store does not respond, returns the last known ones.
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';

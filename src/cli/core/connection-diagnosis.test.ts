@@ -10,6 +10,6 @@ test('if access is denied, the error names the requested cluster; other errors a
   assert.equal(explained instanceof PhotonError && explained.next, 'Check that the cluster is prodd (--cluster). Check the user');
   const full = new PhotonError('store_full', 'out of space');
   assert.equal(await explainRefusal(full, connection, 'prodd'), full);
-  const unreachable = new PhotonError('store_unreachable', 'no answer');
+  const unreachable = new PhotonError('store_unreachable', 'no response');
   assert.equal(await explainRefusal(unreachable, connection, 'prodd'), unreachable);
 });

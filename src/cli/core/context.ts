@@ -1,5 +1,5 @@
 // The contexts of commands: the operations and the output, and for commands with direct access also the store.
-// Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
+// Guarantees: if the store does not respond within the timeout, a call fails with an error that names the endpoints.
 import type { WebSocket } from 'ws';
 import type { Clock, Random, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -46,7 +46,7 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
       ? 'Most of its members must run. To see which ones do: photoncloud-ctl control-plane list'
       : 'Check that the store runs and that --endpoints names it';
   const silence = (): PhotonError =>
-    new PhotonError('store_timeout', `the store did not answer within ${timeoutMs / 1000} s`, { where, next: hint });
+    new PhotonError('store_timeout', `the store did not respond within ${timeoutMs / 1000} s`, { where, next: hint });
   const limited = async <T>(call: Promise<T>): Promise<T> => {
     const { promise, reject } = Promise.withResolvers<never>();
     const timer = clock.after(timeoutMs, () => reject(silence()));

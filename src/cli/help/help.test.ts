@@ -109,7 +109,7 @@ test('the main help starts with first steps and the daily commands, and leaves o
   assert.match((await run('explain', 'connection')).out, /PHOTONCLOUD_TOKEN.*--cert-file <file>/s);
 });
 
-test('the help of a command has its examples and its guide, also after the word help', async () => {
+test('the help of a command has its examples and its guide, even after the word help', async () => {
   const { out } = await run('env', 'set', '--help');
   assert.match(
     out,

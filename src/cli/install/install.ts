@@ -85,7 +85,7 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     );
   machine
     .command('revert')
-    .description("return to this program's release, after another one did not become ready")
+    .description("roll back to this program's release, after another one did not become ready")
     .runAlone(async () => (await import('#install/upgrade/activate.ts')).revert(host));
   machine
     .command('prepare')

@@ -26,7 +26,7 @@ export function addUpgradeCommand(program: Command, env: Environment): void {
         );
       else if (rollback)
         printResult(context, await commands.rollback(run), ({ switched }) =>
-          out(`${count(switched.length, 'machine')} returned to the previous release.\n`),
+          out(`${count(switched.length, 'machine')} rolled back to the previous release.\n`),
         );
       else printUpgraded(context, await commands.upgrade(run, files));
     });
@@ -38,6 +38,6 @@ function printUpgraded(context: DirectContext, { format, result, version }: Upgr
     if (result.may_finish)
       context.terminal.out(`The cluster keeps format ${format}. Next:
   photoncloud-ctl upgrade --finish     raise the format, for good
-  photoncloud-ctl upgrade --rollback   return to the previous release\n`);
+  photoncloud-ctl upgrade --rollback   roll back to the previous release\n`);
   });
 }

@@ -102,7 +102,7 @@ test('if the store becomes unreachable, the wait reports it and continues when t
   await context.clock.advance(2000);
   client.setPartition('silent');
   await context.clock.advance(60_000);
-  assert.match(plain.printed.err, /the store at memory does not answer; waiting for it\n$/);
+  assert.match(plain.printed.err, /the store at memory does not respond; waiting for it\n$/);
   await putAs(plain, statusKey, status(written, 1));
   client.setPartition('none');
   assert.equal(await settle(context, waiting), 0);

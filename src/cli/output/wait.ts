@@ -22,7 +22,7 @@ const codes: Record<WaitResult['outcome'], number> = {
 
 export function printStoreEvent({ terminal, endpoints }: Pick<Context, 'terminal' | 'endpoints'>, { reachable }: StoreEvent): void {
   terminal.err(
-    `the store${endpoints.length > 0 ? ` at ${endpoints.join(', ')}` : ''} ${reachable ? 'answers again' : 'does not answer; waiting for it'}\n`,
+    `the store${endpoints.length > 0 ? ` at ${endpoints.join(', ')}` : ''} ${reachable ? 'responds again' : 'does not respond; waiting for it'}\n`,
   );
 }
 
@@ -52,7 +52,7 @@ export async function followWait<R extends WaitResult>(
   if (outcome === 'interrupted') terminal.err('interrupted; the change was written and the cluster continues\n');
   if (outcome === 'timed_out') terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
   if (cause === 'no_leader') terminal.err(`no controller leads this cluster: ${adviceOn('no_leader')}\n`);
-  if (cause === 'store_unreachable') terminal.err(`the store did not answer${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
+  if (cause === 'store_unreachable') terminal.err(`the store did not respond${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
   else if (outcome === 'timed_out' || outcome === 'failed') {
     if (pending?.advice !== undefined) terminal.err(`to fix it: ${visible(pending.advice)}\n`);
     if (pending?.about !== undefined) terminal.err(`for details: photoncloud-ctl why ${pending.about}\n`);

@@ -69,7 +69,7 @@ export async function runEditor(editor: string, file: string): Promise<void> {
     child.on('exit', resolve);
   });
   if (code !== 0)
-    throw new PhotonError('aborted', `the editor ended with ${code === null ? 'a signal' : `exit code ${code}`}; nothing was written`, {
+    throw new PhotonError('aborted', `the editor exited with ${code === null ? 'a signal' : `exit code ${code}`}; nothing was written`, {
       where: editor,
     });
 }

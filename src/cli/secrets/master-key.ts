@@ -51,7 +51,9 @@ async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ 
 async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.splitNewKey({ is_lost: isLost });
-  terminal.err(`The shares, shown only this once. Give each to another person: without ${sharesNeeded} of them, all secrets are lost.\n\n`);
+  terminal.err(
+    `The shares, shown only this once. Give each to a different holder: without ${sharesNeeded} of them, all secrets are lost.\n\n`,
+  );
   printResult(context, result, ({ shares }) => terminal.out(shares.map((share) => `${visible(share)}\n`).join('')));
   terminal.err('\nKeep previous shares until this command has ended.\n');
   if (terminal.ask && (await terminal.ask('Type yes when the shares are saved: ')).trim() !== 'yes')

@@ -496,7 +496,7 @@ test('an export writes nothing outside of its directory, no git repository and n
   const names = ['conf/link/escaped', 'conf/indirect', 'conf/.GIT/config', '../escaped', '.git/config', 'compose.override.yaml'];
   const texts = { ...Object.fromEntries(names.map((name) => [`${root}/shop/${name}`, ''])), '../../escaped': '' };
   await forge(context, (one) => withFiles({ ...one, bundle: { ...one.bundle, archives } }, texts));
-  await expect(stack(['export', join(root, 'out')]), 0, /lacks compose.override.yaml[^]*link: it is a link to[^]*lacks \.git and/);
+  await expect(stack(['export', join(root, 'out')]), 0, /lacks compose.override.yaml[^]*link: it is a symlink to[^]*lacks \.git and/);
   assert.equal(existsSync(join(root, 'escaped')), false);
   assert.deepEqual(readdirSync(join(root, 'out'), { recursive: true, encoding: 'utf8' }).sort(), [
     'compose.yaml',

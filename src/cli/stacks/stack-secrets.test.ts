@@ -74,7 +74,7 @@ test('the store has no value, a deployer reads them, and the same variables in a
   assert.deepEqual((await vaultOf(context).read({ scope: 'shop', name: 'compose.secret.token' }, undefined, 'anna')).value, token);
 });
 
-test('a dry run and the audit name each changed variable, and a rollback returns to the previous values', async () => {
+test('a dry run and the audit log name each changed variable, and a rollback returns to the previous values', async () => {
   const context = await cluster();
   await deploy(context, web('environment: { SAME: a, OTHER: first, GONE: a }'));
   await record(context, 1);

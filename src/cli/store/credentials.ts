@@ -105,5 +105,5 @@ async function loginsBeyond(context: DirectContext, user: string, kept: StorePer
 
 function noteInvitations({ terminal }: DirectContext, ended: readonly Entry<Credential>[]): void {
   const names = ended.flatMap(({ record }) => (record.type === 'invitation' ? record.user : []));
-  if (names.length > 0) terminal.err(`Its open invitations have ended. Invite these users again: ${visible(names.join(', '))}\n`);
+  if (names.length > 0) terminal.err(`Its open invitations are revoked. Invite these users again: ${visible(names.join(', '))}\n`);
 }

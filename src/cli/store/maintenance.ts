@@ -43,7 +43,7 @@ export function defragmentStore(context: StoreContext): Promise<void> {
   const { terminal } = context;
   return withMaintenance(context, async (maintenance) => {
     const before = await maintenance.status();
-    await maintenance.defragment((endpoint) => terminal.err(`${endpoint}: defragmenting; it does not answer until this is done\n`));
+    await maintenance.defragment((endpoint) => terminal.err(`${endpoint}: defragmenting; it does not respond until this is done\n`));
     const sizes = (await maintenance.status()).map(({ endpoint, bytes }) => ({
       endpoint,
       previous_bytes: before.find((one) => one.endpoint === endpoint)?.bytes,

@@ -112,8 +112,8 @@ test('a person keeps the role until an administrator names another; doctor and s
   assert.match(people, /^operator-anna@demo +operator$/m);
   assert.match(people, /^operator-admin@demo +admin$/m);
   assert.match(people, /^operator@demo +operator$/m);
-  assert.match((await ctl('admin', 'doctor', 'store')).out, /store_people .*operator-anna@demo \(operator\)/);
-  assert.match((await ctl('anna', 'doctor', 'store')).out, /store_people .*: operator-anna@demo \(operator\)\n/);
+  assert.match((await ctl('admin', 'doctor', 'store')).out, /store_users .*operator-anna@demo \(operator\)/);
+  assert.match((await ctl('anna', 'doctor', 'store')).out, /store_users .*: operator-anna@demo \(operator\)\n/);
   const listed = async (): Promise<string[]> => {
     const all = JSON.parse(await done(undefined, 'get', 'client-certificate', '-o', 'json')) as { user: string; role: string }[];
     return all.filter(({ user }) => user === 'operator-anna@demo').map(({ role }) => role);

@@ -1,5 +1,5 @@
 // Prints the decisions of the planner, `why` and other commands for a model cluster with many problems, without their sentences. The test
-// of the catalogue of reasons compares the output with real and with random sentences.
+// of the catalog of reasons compares the output with real and with random sentences.
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';

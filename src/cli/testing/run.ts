@@ -46,6 +46,6 @@ export function runHere(args: readonly string[], { answers, env, input = '', lim
 export function untilAnswered<T extends { err: string }>(run: () => Promise<T>): Promise<T> {
   return waitFor('a result before the timeout', async () => {
     const result = await run();
-    return !result.err.includes('did not answer within') && result;
+    return !result.err.includes('did not respond within') && result;
   });
 }

@@ -12,7 +12,7 @@ async function cluster(): Promise<TestContext> {
   return { ...context, openAgents: (await putVolumes(context)).openAgents };
 }
 
-test('list shows all volumes with size and services; a node that does not answer is named', async () => {
+test('list shows all volumes with size and services; a node that does not respond is named', async () => {
   const context = await cluster();
   assert.equal(await ctl(context, 'volume', 'list'), 1);
   assert.deepEqual(
@@ -27,7 +27,7 @@ test('list shows all volumes with size and services; a node that does not answer
       '',
     ],
   );
-  assert.match(context.printed.err, /^the sizes on n3 are unknown: no answer\n$/);
+  assert.match(context.printed.err, /^the sizes on n3 are unknown: no response\n$/);
 });
 
 test('list names the services of directories that each machine has for itself', async () => {

@@ -43,7 +43,7 @@ const deepestMount = 8;
 /** Returns the error for a template that can't be installed. */
 export function invalidTemplate(why: string): PhotonError {
   return new PhotonError('invalid_argument', `could not use the template: ${why.replaceAll(/\p{Cc}/gu, ' ')}`, {
-    next: 'Report it to the owner of the catalogue',
+    next: 'Report it to the owner of the catalog',
   });
 }
 

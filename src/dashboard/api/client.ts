@@ -2,7 +2,7 @@
 import { type ApiError, mediaTypes, type OperationLine, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from './types.ts';
 
-/** A refusal of the API. Status 0: there was no answer. */
+/** A refusal of the API. Status 0: there was no response. */
 export class RequestError extends Error {
   readonly problem: Pick<ApiError, 'status' | 'detail'> & Partial<ApiError>;
 
@@ -17,7 +17,7 @@ export function statusOf(error: unknown): number | undefined {
 }
 
 const unanswered = (): RequestError =>
-  new RequestError({ status: 0, detail: 'the controller does not answer', advice: 'Check your network, or open another controller' });
+  new RequestError({ status: 0, detail: 'the controller does not respond', advice: 'Check your network, or open another controller' });
 
 /** The key of the session. All tabs of this origin share it, and no other port of the host can read it. */
 export const sessionKey = {

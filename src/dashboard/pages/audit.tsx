@@ -1,4 +1,4 @@
-// The newest records of the audit. The filter is a part of the address.
+// The newest records of the audit log. The filter is a part of the address.
 import { useState } from 'react';
 import { useSearchParams } from 'wouter';
 import { useMay } from '#dashboard/api/person.ts';
@@ -29,7 +29,7 @@ export function Audit() {
     </button>
   );
   return (
-    <Page title="Audit" summary="What people and programs have changed, and what was refused" actions={verify}>
+    <Page title="Audit" summary="What users and programs have changed, and what was refused" actions={verify}>
       {isVerified && <Verification />}
       <form
         key={search.toString()}
@@ -93,7 +93,7 @@ function Act({
           <details>
             <summary>{count(changes.length + more, 'field')}</summary>
             <Differences differences={changes} />
-            {more > 0 && <small className="muted">The audit does not list the other {more}.</small>}
+            {more > 0 && <small className="muted">The audit log does not list the other {more}.</small>}
           </details>
         )}
       </div>
@@ -109,7 +109,7 @@ function Verification() {
   return (
     <Loaded query={verification}>
       {({ intact, chains, records, findings }) => (
-        <Notice tone={intact ? 'good' : 'bad'} title={intact ? 'The audit is intact' : 'The audit is not intact'}>
+        <Notice tone={intact ? 'good' : 'bad'} title={intact ? 'The audit log is intact' : 'The audit log is not intact'}>
           <p>
             Checked {count(records, 'record')} of {count(chains, 'writer')}.
           </p>

@@ -124,7 +124,7 @@ export function Login() {
         <Loading />
       ) : token && !error ? (
         <div className="card padded column">
-          <p>This link replaces your session, and logs you in as the person who created it. Use it only if you did.</p>
+          <p>This link replaces your session, and logs you in as the user who created it. Use it only if you did.</p>
           <a className="button primary" href="/">
             Keep my session
           </a>

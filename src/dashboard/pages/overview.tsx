@@ -53,7 +53,7 @@ export function Overview() {
               <ServiceTable services={all} first={10} />
             ) : (
               <Empty title="No services yet">
-                {mayDeploy && <Link href="/deploy">Deploy a compose file, a repository, or an app of a catalogue</Link>}
+                {mayDeploy && <Link href="/deploy">Deploy a compose file, a repository, or an app of a catalog</Link>}
               </Empty>
             )
           }

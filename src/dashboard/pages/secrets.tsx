@@ -1,5 +1,5 @@
 // The secrets, and one secret with its versions.
-// Guarantees: a value is read only after the person has confirmed that, and is shown only until the dialog closes.
+// Guarantees: a value is read only after the user has confirmed that, and is shown only until the dialog closes.
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -60,7 +60,7 @@ function SecretPage({ secret }: { secret: Named }) {
         operation="deleteSecret"
         input={secret}
         stack={secret.stack}
-        changes={[{ subject: `secret/${title}`, action: 'delete', notes: ['this deletes all its versions for good'] }]}
+        changes={[{ subject: `secret/${title}`, action: 'delete', notes: ['this deletes all its versions permanently'] }]}
         command={commandOf('delete', secret)}
         onDone={() => navigate('/secrets')}
       />

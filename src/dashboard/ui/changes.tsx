@@ -132,7 +132,7 @@ export function HostAccess({ request, variables = [] }: { request: AccessRequest
       </ul>
       {request.later_revisions && <p>The grant holds for every image and command that a deployer chooses later.</p>}
       {request.is_stored && <p>What it executes comes from the store, and another person may have written it. Check it first.</p>}
-      {secrets.map(({ name, version, created_by: author = 'an unknown person' }) => (
+      {secrets.map(({ name, version, created_by: author = 'an unknown user' }) => (
         <p key={`${name} ${version}`}>
           It gets the secret <code>{name}</code>, which {author} has set.
         </p>

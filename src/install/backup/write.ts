@@ -31,7 +31,7 @@ import { checkClusterFormat } from '#store/format-guard.ts';
 type Admin = Pick<InstallContext, 'clock' | 'clusterId' | 'connection' | 'store'>;
 
 export const noAccess = (endpoints: readonly string[]): PhotonError =>
-  new PhotonError('store_unreachable', 'the store does not answer, or accepts no certificate of this CA', {
+  new PhotonError('store_unreachable', 'the store does not respond, or accepts no certificate of this CA', {
     where: endpoints.join(', '),
     next: 'Run photoncloud-ctl doctor store',
   });

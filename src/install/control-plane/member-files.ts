@@ -94,7 +94,7 @@ export async function withStore<T>(context: InstallContext, act: (one: Required<
   const source = { dir: installPaths.ca, passphrase: await readPassphrase({}, await findPassphraseFile()) };
   return asAdministrator(context, source, ({ access, admin, ...rest }) => {
     if (access && admin) return act({ ...rest, access, admin });
-    throw new PhotonError('store_unreachable', "the store does not answer, or refuses this machine's CA", {
+    throw new PhotonError('store_unreachable', "the store does not respond, or refuses this machine's CA", {
       where: context.endpoints.join(', '),
       next: 'Check that this machine reaches these ports',
     });

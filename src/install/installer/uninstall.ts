@@ -57,7 +57,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
     );
     terminal.out(said);
   }
-  // Also after an installation that failed before the machine joined.
+  // Even after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
   for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? '')) await runUfw(['delete', ...rule.split(' ')]);
@@ -84,7 +84,7 @@ export async function warnOfOldContainers(terminal: Pick<InstallHost['terminal']
     .filter((name) => name.endsWith(takenOverSuffix) && !name.includes('/'));
   if (names.length > 0)
     terminal.err(
-      `These containers stay stopped: ${names.sort().join(', ')}. To return to them, first run: photoncloud-ctl stack hand-back STACK\n`,
+      `These containers stay stopped: ${names.sort().join(', ')}. To use them again, first run: photoncloud-ctl stack hand-back STACK\n`,
     );
 }
 

@@ -127,7 +127,7 @@ async function readPodman(): Promise<MachineFacts['podman']> {
   return { version, hasNetavark: backend === 'netavark', isListening: isActive && isEnabled };
 }
 
-/** Asks dockerd for its settings; undefined if it does not answer. */
+/** Asks dockerd for its settings; undefined if it does not respond. */
 export async function askDocker(): Promise<DockerFacts['info']> {
   const info = await askEngine(containerEngines.docker.socket, '/info').catch(() => undefined);
   const swarm = info?.['Swarm'] as { LocalNodeState?: string } | undefined;

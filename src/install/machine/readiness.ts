@@ -56,7 +56,7 @@ export async function askReadiness(program: UnitProgram): Promise<string | undef
       // Some programs answer 200 at every path.
       return status === 200 && text === 'ok\n' ? undefined : `another program has port ${address.port}: free it, or change health.listen`;
     },
-    (thrown: Error) => `/readyz does not answer: ${thrown.message}`,
+    (thrown: Error) => `/readyz does not respond: ${thrown.message}`,
   );
 }
 

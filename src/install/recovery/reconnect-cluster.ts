@@ -58,7 +58,7 @@ async function runStep(shell: RootShell, clusterId: string, args: string): Promi
   try {
     const state = readNodeState(await shell.run(stepOf(clusterId, args)));
     if (state) return state;
-    throw new PhotonError('process_failed', 'its answer is invalid', { where: shell.name });
+    throw new PhotonError('process_failed', 'its response is invalid', { where: shell.name });
   } finally {
     await shell.close();
   }
@@ -88,7 +88,7 @@ async function reconnectNodes(
     const say = (text: string): void => context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);
     try {
       const state = await runStep(await open(), context.clusterId, args);
-      // A machine must not answer for another node.
+      // A machine must not respond for another node.
       if (nodeId === undefined && restored.nodes.some(({ node_id: id }) => id === state.node_id))
         throw new PhotonError('conflict', `it claims to be node/${state.node_id}, which the cluster knows`, { next: 'Omit this host' });
       states.push({ ...state, node_id: nodeId ?? state.node_id });

@@ -211,7 +211,7 @@ async function awaitAll(
   timeoutMs: number,
 ): Promise<[Row, Progress][]> {
   if (rows.length === 0) return [];
-  const last = new Map<Row, Progress>(rows.map((row) => [row, { state: 'waiting', text: 'the store did not answer' }]));
+  const last = new Map<Row, Progress>(rows.map((row) => [row, { state: 'waiting', text: 'the store did not respond' }]));
   const patient = rows.map(
     (row, at): Row => ({
       name: row.name,

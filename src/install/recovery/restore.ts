@@ -177,7 +177,7 @@ async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterK
 async function fillStore(context: InstallContext, { head, source, store }: FoundBackup, machine: NewMachine): Promise<void> {
   const withAdmin = (act: (admin: InstallContext) => Promise<unknown>): Promise<unknown> =>
     asAdministrator(context, ca, ({ admin }) => {
-      if (!admin) throw new PhotonError('store_unreachable', 'the new store does not answer', { next: 'Run the command again' });
+      if (!admin) throw new PhotonError('store_unreachable', 'the new store does not respond', { next: 'Run the command again' });
       return act(admin);
     });
   const file = join(restoring, 'export.jsonl');

@@ -39,7 +39,7 @@ export function commonCa(storeCa: StoreCa, members: readonly Member[]): Authorit
 /** Returns what is wrong with a member's TLS setup; empty if nothing is. */
 export function tlsProblems({ anonymous, known }: Member, storeCa: StoreCa): string[] {
   if (anonymous.answer === 'plain') return ['does not use TLS yet'];
-  if (anonymous.answer === 'none') return [`does not answer (${anonymous.reason})`];
+  if (anonymous.answer === 'none') return [`does not respond (${anonymous.reason})`];
   const refusals = storeCa.current().filter((generation) => known.get(generation)?.answer !== 'accepted');
   const retired = [...known].filter(([generation, { answer }]) => answer === 'accepted' && !storeCa.isTrusted(generation));
   const [accepted] = [...known.values()].filter((one) => one.answer === 'accepted');

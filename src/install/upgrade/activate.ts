@@ -67,7 +67,7 @@ async function tryRelease({ signal, terminal }: InstallHost, release: Release, p
     throw new PhotonError('conflict', `PhotonCloud ${release.version} has another format, and that of the cluster is unknown here`, {
       next: 'Nothing was changed. Let the agent reach the store, then try again',
     });
-  terminal.out(`Switching to PhotonCloud ${release.version}. Unless it becomes ready, this machine returns to ${previous.version}.\n`);
+  terminal.out(`Switching to PhotonCloud ${release.version}. Unless it becomes ready, this machine rolls back to ${previous.version}.\n`);
   await beginTrial(previous);
   try {
     await linkRelease(release);
@@ -80,7 +80,7 @@ async function tryRelease({ signal, terminal }: InstallHost, release: Release, p
     await revertNow(signal);
     throw new PhotonError(
       'process_failed',
-      `PhotonCloud ${release.version} did not become ready, so this machine has returned to ${previous.version}: ${asPhotonError(thrown).message}`,
+      `PhotonCloud ${release.version} did not become ready, so this machine has rolled back to ${previous.version}: ${asPhotonError(thrown).message}`,
     );
   }
   await endTrial();
@@ -167,6 +167,6 @@ export async function revert({ terminal }: InstallHost): Promise<number> {
     await followCurrent(program).catch((thrown: unknown) => terminal.err(`${asPhotonError(thrown).explain()}\n`));
   await endTrial();
   await pruneReleases();
-  terminal.out(`returned to PhotonCloud ${release.version}\n`);
+  terminal.out(`rolled back to PhotonCloud ${release.version}\n`);
   return exitCodes.done;
 }

@@ -75,7 +75,7 @@ export const appReasons = {
     ({ problem }) => problem ?? 'no longer ready',
     ({ output }) => `read ${output}`,
   ),
-  /** `timeout_ms`: the app was ready before, and did not answer within this time. It may be only slow. */
+  /** `timeout_ms`: the app was ready before, and did not respond within this time. It may be only slow. */
   probe_failed: row(
     { problem: 'text?', timeout_ms: 'number?' },
     ({ problem }) => problem ?? 'no health check has passed yet',
@@ -119,13 +119,13 @@ export const appReasons = {
   ),
   join_lost: row(
     { service: 'text' },
-    ({ service }) => `the container of ${service} that it had joined has ended`,
+    ({ service }) => `the container of ${service} that it had joined has exited`,
     'nothing: the agent starts it again, and it joins the next container',
   ),
   post_start: row(
     {},
-    () => 'its app runs, and the commands of post_start have not ended yet',
-    'wait; if it stays, check that each command of post_start ends by itself',
+    () => 'its app runs, and the commands of post_start have not exited yet',
+    'wait; if it stays, check that each command of post_start exits by itself',
     'notice',
   ),
   post_start_failed: row(
@@ -136,8 +136,8 @@ export const appReasons = {
   // Its end.
   pre_stop: row(
     { path: 'text' },
-    ({ path }) => `the agent has called POST ${path} and waits for the answer`,
-    'nothing: the agent stops the app after the answer',
+    ({ path }) => `the agent has called POST ${path} and waits for the response`,
+    'nothing: the agent stops the app after the response',
   ),
   pre_stop_failed: row(
     { problem: 'text' },
@@ -155,7 +155,7 @@ export const appReasons = {
     ({ instance, node }) => `the record of ${instance} was deleted by hand; the agent of node ${node} has not reported its state yet`,
     'wait a few seconds; if it stays, read the log of the agent on its node',
   ),
-  deleted_by_hand: row({}, () => 'its record was deleted by hand while it ran; it drains', 'nothing: the instance ends by itself'),
+  deleted_by_hand: row({}, () => 'its record was deleted by hand while it ran; it drains', 'nothing: the instance exits by itself'),
   still_registered: row(
     { instance: 'text' },
     ({ instance }) => `${instance} is registered for an app that another program starts, but its service has run now`,
@@ -186,7 +186,7 @@ export const appReasons = {
   size_exceeded: row(
     { scope: 'text', name: 'text', instances: 'number', bytes: 'number', most: 'number' },
     ({ bytes, instances, most, name, scope }) =>
-      `the ${scope} ${name} is too large: the files, variables and commands of ${instances} instances would take ${bytesText(bytes)}, and the limit is ${bytesText(most)}`,
+      `the ${scope} ${name} is too large: the files, environment variables and commands of ${instances} instances would take ${bytesText(bytes)}, and the limit is ${bytesText(most)}`,
     'run fewer instances, or move large files into the image or a volume',
   ),
   // Rollouts.

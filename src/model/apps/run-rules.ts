@@ -119,7 +119,7 @@ function checkEnv(run: Run, service: Service, refuse: Refuse): void {
       ...Object.keys(listed).map((name) => ({ path: childPath(`$.run.secrets[${at}].variables`, name), name, value: name })),
     ]),
   ];
-  refuseDuplicates(variables, ({ name }) => name, refuse, 'sets the same variable');
+  refuseDuplicates(variables, ({ name }) => name, refuse, 'sets the same environment variable');
   for (const { name, path, value } of variables) {
     if (name.startsWith('PHOTONCLOUD_')) refuse(path, value, 'reserved', 'is set by the agent; choose another name');
     // A container listens where its image decides. Without a port, the agent sets none.

@@ -124,7 +124,7 @@ export const backupReasons = {
     ({ revision, service, to }) =>
       revision === undefined
         ? `it does not run until its data is restored on node ${to}`
-        : `it does not run on the restored data until ${service} has returned to revision ${revision}`,
+        : `it does not run on the restored data until ${service} has rolled back to revision ${revision}`,
     (_, { revision, service }) =>
       revision === undefined
         ? 'nothing: it starts when the restore has ended. To see its progress: photoncloud-ctl volume moves'
@@ -147,7 +147,7 @@ export const backupReasons = {
     ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {
       const read = copied === undefined ? 'reading the backup' : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
       const doing = volumes && phase === 'starting' ? 'creating the volume' : phaseTexts[phase];
-      const state = revision === undefined ? (doing ?? read) : `waiting for the return to revision ${revision}`;
+      const state = revision === undefined ? (doing ?? read) : `waiting for the rollback to revision ${revision}`;
       return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
     },
     (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,

@@ -52,7 +52,7 @@ function groupsOf(ipv6: string): number[] {
 const hexOf = (groups: readonly number[]): string => groups.map((group) => group.toString(16)).join(':');
 
 /**
- * Returns the canonical spelling of an address, for comparisons: dotted decimal for IPv4, also if it is mapped into IPv6, and RFC 5952 for
+ * Returns the canonical spelling of an address, for comparisons: dotted decimal for IPv4, even if it is mapped into IPv6, and RFC 5952 for
  * IPv6. Undefined if `isIp` refuses the text: programs disagree about what `0177.0.0.1`, `127.1` and zones mean.
  */
 export function normalizedIp(text: string): string | undefined {

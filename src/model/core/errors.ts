@@ -1,10 +1,10 @@
-// The error catalogue: every failure that an operator or a program may have to act on has a code here.
+// The error catalog: every failure that an operator or a program may have to act on has a code here.
 // Guarantees: a code has exactly one class and one exit code. Callers match on `code` or `class`, never on text.
 
 /** How a program may react to an error: retry, read and decide again, reject the input, or stop. */
 export type ErrorClass = 'retryable' | 'conflict' | 'invalid' | 'terminal';
 
-const catalogue = {
+const catalog = {
   invalid_record: 'invalid',
   invalid_argument: 'invalid',
   invalid_config: 'invalid',
@@ -54,8 +54,8 @@ const catalogue = {
   internal: 'terminal',
 } as const satisfies Record<string, ErrorClass>;
 
-export type ErrorCode = keyof typeof catalogue;
-export const errorCodes = Object.keys(catalogue) as readonly ErrorCode[];
+export type ErrorCode = keyof typeof catalog;
+export const errorCodes = Object.keys(catalog) as readonly ErrorCode[];
 
 /** Exit codes of every program: 0 success, 1 failure, 2 usage or invalid input, 3 timeout, 4 conflict, 130 interrupted. */
 export const exitCodes = { done: 0, failed: 1, invalid: 2, timedOut: 3, conflict: 4, interrupted: 130 } as const;
@@ -90,7 +90,7 @@ export interface ErrorDetails {
   cause?: unknown;
 }
 
-/** A failure with a code of the catalogue and a message for the operator. */
+/** A failure with a code of the catalog and a message for the operator. */
 export class PhotonError extends Error {
   override readonly name = 'PhotonError';
   readonly code: ErrorCode;
@@ -109,7 +109,7 @@ export class PhotonError extends Error {
   }
 
   get class(): ErrorClass {
-    return catalogue[this.code];
+    return catalog[this.code];
   }
 
   get exitCode(): number {

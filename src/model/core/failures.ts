@@ -1,4 +1,4 @@
-// Failures as reasons: each code of the catalogue of errors, so that a record can say why an action failed.
+// Failures as reasons: each code of the catalog of errors, so that a record can say why an action failed.
 import { type ErrorCode, errorCodes } from './errors.ts';
 import { type Advice, fact, row, type Row, type Severity } from './reason-row.ts';
 

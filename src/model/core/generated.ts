@@ -1612,7 +1612,7 @@ export interface Run {
    */
   container_name?: string;
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the host network, that of the machine.
    */
   hostname?: string;
   /**
@@ -5885,7 +5885,7 @@ export interface Run1 {
    */
   container_name?: string;
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the host network, that of the machine.
    */
   hostname?: string;
   /**

@@ -1,4 +1,4 @@
-// One row of the catalogue of reasons: which details a code has, its sentence, its advice and its severity.
+// One row of the catalog of reasons: which details a code has, its sentence, its advice and its severity.
 
 /** Type of a detail in a record. A trailing `?` makes it optional. */
 export type Field = 'text' | 'number' | 'texts' | 'text?' | 'number?' | 'texts?';

@@ -19,7 +19,7 @@ export function adviceOn(code: string, about: Partial<About> = {}, details: Read
 }
 
 /**
- * Returns a mark if the advice for these details may have a command that is not the catalogue's. A node can report any details.
+ * Returns a mark if the advice for these details may have a command that is not the catalog's. A node can report any details.
  * `problem` and `output` are parts of the sentence only.
  */
 export function reportedMark({ output: _output, problem: _problem, ...others }: Readonly<Record<string, unknown>> = {}): {

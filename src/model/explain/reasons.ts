@@ -1,4 +1,4 @@
-// The catalogue of reasons, which explain a state as data: a closed set of codes, each with typed details and one row in its subject.
+// The catalog of reasons, which explain a state as data: a closed set of codes, each with typed details and one row in its subject.
 // Guarantees: programs compare codes and read details, never a sentence; a code that this version does not know is shown as it is;
 // details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from '#model/core/errors.ts';

@@ -40,7 +40,7 @@ export const grantReasons = {
     },
     (_, { lacks, service }) =>
       lacks === 'revision'
-        ? `correct the service, or return to that revision as an operator: photoncloud-ctl rollout undo ${service}`
+        ? `correct the service, or roll back to that revision as an operator: photoncloud-ctl rollout undo ${service}`
         : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
   ),
   ungranted_writer: row(

@@ -9,7 +9,7 @@ export const imageReasons = {
   image_pending: row(
     { image: 'text' },
     ({ image }) => `the controller asks the registry for the digest of ${image}`,
-    'nothing: its instances start when the registry has answered, or after a few seconds',
+    'nothing: its instances start when the registry has responded, or after a few seconds',
   ),
   /** `images`: each digest with its nodes. */
   image_differs: row(
@@ -52,7 +52,7 @@ export const imageReasons = {
   ),
   update_returned: row(
     { image: 'text' },
-    ({ image }) => `the update to ${image} failed: the service has returned to its previous image, and does not try this one again`,
+    ({ image }) => `the update to ${image} failed: the service has rolled back to its previous image, and does not try this one again`,
     ({ service }) => `read why: photoncloud-ctl logs ${service} --previous; then push a fixed image`,
   ),
   /** `at`: the end of the backup before it. */

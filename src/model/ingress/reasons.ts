@@ -208,7 +208,7 @@ export const ingressReasons = {
   floating_waiting: row(
     { address: 'text', node: 'text' },
     ({ address, node }) => `node ${node} cannot take the floating address ${address} now`,
-    ({ node }) => `wait some seconds; if it stays, check that its Caddy answers, and read keepalived's log: ${nodeLogsCommand({ node })}`,
+    ({ node }) => `wait some seconds; if it stays, check that its Caddy responds, and read keepalived's log: ${nodeLogsCommand({ node })}`,
   ),
   floating_in_use: row(
     { address: 'text' },

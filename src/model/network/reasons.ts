@@ -193,7 +193,7 @@ export const networkReasons = {
   docker_flushed: fact(
     {},
     () =>
-      "another program removed Docker's rules from the packet filter; the agent restored what its containers need, others need a restart of dockerd",
+      "another program removed Docker's rules from the firewall; the agent restored what its containers need, others need a restart of dockerd",
   ),
   // What doctor finds with real packets. `pool`: the network of all containers.
   no_network: row(
@@ -211,7 +211,7 @@ export const networkReasons = {
   app_exposed: row(
     { callers: 'texts' },
     ({ callers }) => `${callers.join(' and ')} reached a container past its sidecar`,
-    'check that the agent runs as root, and that no other program removes its table from the packet filter',
+    'check that the agent runs as root, and that no other program removes its table from the firewall',
     'critical',
   ),
   app_unreachable: row(
@@ -228,7 +228,7 @@ export const networkReasons = {
   ),
   dns_blocked: row(
     { pool: 'text' },
-    () => "a container got no answer from the sidecar's DNS server",
+    () => "a container got no response from the sidecar's DNS server",
     (_, { pool }) =>
       `let the firewall accept packets from containers. With ufw: ufw allow in on br-+ from ${pool}. Without a firewall, see the node's conditions: photoncloud-ctl status`,
     'critical',

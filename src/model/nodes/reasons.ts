@@ -26,7 +26,7 @@ const addressRefusals = {
   floating: 'it is the floating address',
   server: 'a controller or the store has it',
   no_api: 'its agent serves no API, at which the controller could verify it',
-  not_there: "its agent's API does not answer there",
+  not_there: "its agent's API does not respond there",
 };
 
 /** Why a node does not get the address that it states. */
@@ -68,7 +68,7 @@ export const nodeReasons = {
   node_failed: row(
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
-    ({ node }) => `repair the machine or its agent; if it is gone for good: photoncloud-ctl node delete ${node}`,
+    ({ node }) => `repair the machine or its agent; if it is lost permanently: photoncloud-ctl node delete ${node}`,
     'critical',
   ),
   node_deleted: row(
@@ -199,7 +199,7 @@ export const nodeReasons = {
     { node: 'text?' },
     ({ node }) =>
       node === undefined
-        ? 'it gets no new calls, and stops when its open connections have ended'
+        ? 'it gets no new calls, and stops when its open connections have closed'
         : `node ${node} drains: each instance stops when its replacement is ready`,
     'nothing: the drain continues by itself',
     'notice',
@@ -225,7 +225,7 @@ export const nodeReasons = {
       state === 'gone'
         ? 'it has stopped; the controller deletes its record'
         : `it is draining${problem === undefined ? '' : `: ${problem}`}`,
-    'nothing: the instance ends by itself',
+    'nothing: the instance exits by itself',
   ),
   task_running: row(
     { job: 'text' },

@@ -63,7 +63,7 @@ test('an expression reads labels, roles, architecture, system, capacity and devi
   }
 });
 
-test('what a node lacks or has not reported is unknown, also after a negation', () => {
+test('what a node lacks or has not reported is unknown, even after a negation', () => {
   for (const text of [
     'node.labels.gpu != "x"',
     '!(node.arch == "x")',

@@ -32,14 +32,14 @@ function checkUse(use: SecretUse, path: string, run: Run, refuse: Refuse): void 
   if (signal !== undefined && onChange !== 'signal') refuse(`${path}.signal`, signal, 'signal', 'needs on_change: signal');
   if (use.variables) {
     for (const field of ['env', 'target', 'mode', 'uid', 'gid', 'on_change'] as const)
-      if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'has no effect with variables; leave it out');
+      if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'has no effect with environment variables; leave it out');
     return;
   }
   if (env !== undefined) {
     for (const field of ['target', 'mode', 'uid', 'gid'] as const)
       if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'is for files; leave it out, or leave out env');
     if (onChange === 'signal')
-      refuse(`${path}.on_change`, onChange, 'env', 'must be restart or none: the variables of a running app cannot change');
+      refuse(`${path}.on_change`, onChange, 'env', 'must be restart or none: the environment variables of a running app cannot change');
     return;
   }
   if (/(^|\/)\.\.?(\/|$)|\p{Cc}/u.test(target))

@@ -1,4 +1,4 @@
-// Git repositories as the source of stacks and catalogues: their URLs, refs and commits.
+// Git repositories as the source of stacks and catalogs: their URLs, refs and commits.
 // Guarantees: what passes a check here is no option of git or ssh, names no transport helper, and means the same host to both.
 import { PhotonError } from '#model/core/errors.ts';
 

@@ -1,4 +1,4 @@
-// Loaded first (`node --import`), it replaces every sentence of the catalogue of reasons in this process by random words.
+// Loaded first (`node --import`), it replaces every sentence of the catalog of reasons in this process by random words.
 import { registerHooks } from 'node:module';
 
 const reworded = new URL('reworded-row.ts', import.meta.url).href;

@@ -1,4 +1,4 @@
-// A row of the catalogue whose sentence consists of random words. Guarantees: the same details give the same sentence in every process, as
+// A row of the catalog whose sentence consists of random words. Guarantees: the same details give the same sentence in every process, as
 // a sentence that changes is written again.
 import { sha256Hex } from '#model/core/digest.ts';
 import * as original from '#model/core/reason-row.ts';

@@ -65,7 +65,7 @@ function checkService(service: Service, refuse: Refuse): void {
     refuse('$.name', service.name, 'reserved', `${reservedService} is reserved for the mesh on ingress nodes; choose another name`);
   }
   if (service.name === peopleCaller)
-    refuse('$.name', service.name, 'reserved', `${peopleCaller} is reserved for people in policies; choose another name`);
+    refuse('$.name', service.name, 'reserved', `${peopleCaller} is reserved for users in policies; choose another name`);
   checkStack(service, refuse);
   if (service.udp_ports && !hasEveryPort(service))
     refuse(

@@ -10,7 +10,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 
-/** Returns the caller's name in the audit, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
+/** Returns the caller's name in the audit log, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
 export async function whoAmI(context: OpContext): Promise<Person> {
   return context.person ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
 }

@@ -182,7 +182,7 @@ export function undoTarget(
   }
   const chosen = previousRevision(service, revisions, status);
   if (chosen) return chosen;
-  throw new PhotonError('not_found', 'there is no previous revision to return to', {
+  throw new PhotonError('not_found', 'there is no previous revision to roll back to', {
     where,
     next: `List the recorded revisions: photoncloud-ctl rollout history ${service.name}`,
   });

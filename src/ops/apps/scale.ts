@@ -10,7 +10,7 @@ import { type Changed, changeRecord, checkChange, readValid } from '#ops/store/c
 
 /** A scaled service. */
 export interface Scaled extends Changed {
-  /** What the person may not expect. */
+  /** What the user may not expect. */
   note?: string;
 }
 

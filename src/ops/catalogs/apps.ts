@@ -1,4 +1,4 @@
-// Installs and updates the apps of catalogues, as ordinary stacks.
+// Installs and updates the apps of catalogs, as ordinary stacks.
 // Guarantees: only the deployment writes. A value that was generated for a stack is not generated again while the cluster has it.
 import type { AddedRoute } from '#compose/added-routes.ts';
 import { describeFinding } from '#compose/file/findings.ts';
@@ -29,7 +29,7 @@ export interface ShownApp extends AppSummary {
   generated: string[];
   /** Why it can't be installed, if no required variable is missing. */
   refused: string[];
-  /** The catalogues that could not be searched. */
+  /** The catalogs that could not be searched. */
   warnings: string[];
 }
 
@@ -74,7 +74,7 @@ export async function showApp(context: AgentsContext, { stack, template }: { tem
 
 /** Returns the record that a previous stack has left. Throws `invalid_argument` if the stack exists, or the app's name may be ambiguous. */
 async function checkInstall(context: AgentsContext, stack: string, { app, unsearched: [why] }: FoundTemplate) {
-  if (why !== undefined) throw new PhotonError('invalid_argument', why, { next: `Name the app's catalogue: ${app.catalog}/${app.name}` });
+  if (why !== undefined) throw new PhotonError('invalid_argument', why, { next: `Name the app's catalog: ${app.catalog}/${app.name}` });
   const record = await readStackRecord(context, stack);
   if (!record?.source?.git && !(await readRecords(context, 'service')).some((one) => one.stack === stack)) return record;
   const update = record?.source?.template ? `. To update it, or to wait for it and print its URL: photoncloud-ctl app update ${stack}` : '';
@@ -109,7 +109,7 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
   const record = await readStackRecord(context, stack);
   const own = record?.source?.template;
   if (!own)
-    throw new PhotonError('invalid_argument', `no stack ${stack} comes from a catalogue`, { next: 'See: photoncloud-ctl stack list' });
+    throw new PhotonError('invalid_argument', `no stack ${stack} comes from a catalog`, { next: 'See: photoncloud-ctl stack list' });
   const { bundle } = (await readContent(context, record)).content;
   if (!bundle.template_files)
     throw new PhotonError('invalid_argument', `the last deployment of ${stack} came from other files, which an update would replace`, {
@@ -183,7 +183,7 @@ function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefin
 }
 
 /**
- * Installs an app of a catalogue as a stack, or updates such a stack and keeps the user's changes of its files. Throws `invalid_argument`
+ * Installs an app of a catalog as a stack, or updates such a stack and keeps the user's changes of its files. Throws `invalid_argument`
  * if a host name or a required variable is missing, or a given one would replace that of the cluster; `conflict` if both have changed the
  * same lines; and as `showApp` and `deployStack`.
  * @role deployer for stacks, changes, secret

@@ -1,4 +1,4 @@
-// Adds, updates and removes catalogues, and reads their templates through a builder.
+// Adds, updates and removes catalogs, and reads their templates through a builder.
 // Guarantees: templates come from the commit that an operator has chosen. Texts for people have no control characters.
 import { plainText } from '#api/agent-protocol.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
@@ -34,7 +34,7 @@ export interface FoundTemplate {
   catalog: Catalog;
   texts: TemplateTexts;
   repository: Repository;
-  /** Why other catalogues, which may have the name too, were not searched. */
+  /** Why other catalogs, which may have the name too, were not searched. */
   unsearched: string[];
 }
 
@@ -59,7 +59,7 @@ function appsIn({ catalog, texts }: { catalog: Pick<Catalog, 'name'>; texts: Rec
   });
 }
 
-/** Reads the newest commit of a catalogue, and returns its record. Throws `invalid_argument` if it has no template. */
+/** Reads the newest commit of a catalog, and returns its record. Throws `invalid_argument` if it has no template. */
 async function readNewest(context: AgentsContext, { name, ref, url }: Pick<Catalog, 'name' | 'ref' | 'url'>): Promise<Catalog> {
   const repository = await open(context, url);
   const { commit } = await repository.resolve(ref);
@@ -87,30 +87,30 @@ export async function addCatalog(
   input: { url: string; name?: string | undefined; ref?: string | undefined },
 ): Promise<Catalog> {
   const { path, scheme, url } = parseGitUrl(input.url);
-  if (scheme === 'ssh') throw new PhotonError('invalid_argument', 'a catalogue is read without credentials', { next: 'Use its https URL' });
+  if (scheme === 'ssh') throw new PhotonError('invalid_argument', 'a catalog is read without credentials', { next: 'Use its https URL' });
   const name = input.name ?? labelOf(path.replace(/\.git\/?$/, ''));
   await checkExists(context);
   const present = await readRecord(context, 'catalog', [idOf('catalog', name)]);
   if (present && present.url !== url)
-    throw new PhotonError('conflict', `the catalogue ${name} is ${present.url}`, { next: 'Choose another --name, or remove it first' });
+    throw new PhotonError('conflict', `the catalog ${name} is ${present.url}`, { next: 'Choose another --name, or remove it first' });
   const record = await readNewest(context, { name, url, ...(input.ref !== undefined && { ref: input.ref }) });
   await writeNamed(context, 'catalog', name, encodeRecord(record));
   return record;
 }
 
-/** Moves a catalogue to its newest commit. No app changes. Throws `not_found`, and as `addCatalog`. @role operator, changes */
+/** Moves a catalog to its newest commit. No app changes. Throws `not_found`, and as `addCatalog`. @role operator, changes */
 export async function updateCatalog(context: AgentsContext, { name }: { name: string }): Promise<{ changed: boolean; catalog: Catalog }> {
   const { record } = await readValid(context, 'catalog', [idOf('catalog', name)]);
   const catalog = await readNewest(context, record);
   if (catalog.commit === record.commit) return { changed: false, catalog: record };
   await changeRecord(context, 'catalog', [record.name], (current) => {
     if (current.url === record.url && current.ref === record.ref) return catalog;
-    throw new PhotonError('conflict', `the catalogue ${name} was replaced meanwhile`, { next: 'Run the command again' });
+    throw new PhotonError('conflict', `the catalog ${name} was replaced meanwhile`, { next: 'Run the command again' });
   });
   return { changed: true, catalog };
 }
 
-/** Removes a catalogue. Its apps keep running. Throws `not_found`. @role operator, changes */
+/** Removes a catalog. Its apps keep running. Throws `not_found`. @role operator, changes */
 export async function removeCatalog(context: OpContext, input: { name: string }): Promise<{ name: string }> {
   const name = idOf('catalog', input.name);
   await readExisting(context, 'catalog', [name]);
@@ -118,13 +118,13 @@ export async function removeCatalog(context: OpContext, input: { name: string })
   return { name };
 }
 
-/** Lists the catalogues. @role viewer for stacks */
+/** Lists the catalogs. @role viewer for stacks */
 export async function listCatalogs(context: OpContext): Promise<Catalog[]> {
   await checkExists(context);
   return readRecords(context, 'catalog');
 }
 
-/** Reads files of one catalogue, or of all. Throws `not_found` without a catalogue, and as `Repository` if none can be read. */
+/** Reads files of one catalog, or of all. Throws `not_found` without a catalog, and as `Repository` if none can be read. */
 async function readEach(context: AgentsContext, only: string | undefined, patterns: readonly string[]) {
   const read: { catalog: Catalog; repository: Repository; texts: Record<string, string> }[] = [];
   const failures: PhotonError[] = [];
@@ -135,16 +135,16 @@ async function readEach(context: AgentsContext, only: string | undefined, patter
     } catch (thrown) {
       if (context.signal.aborted) throw thrown;
       const { code, message, next } = asPhotonError(thrown);
-      failures.push(new PhotonError(code, `could not search the catalogue ${catalog.name}: ${message}`, { next, cause: thrown }));
+      failures.push(new PhotonError(code, `could not search the catalog ${catalog.name}: ${message}`, { next, cause: thrown }));
     }
   if (read.length > 0) return { read, failures };
-  const none = only === undefined ? 'the cluster has no catalogue' : `there is no catalogue ${only}`;
+  const none = only === undefined ? 'the cluster has no catalog' : `there is no catalog ${only}`;
   throw failures[0] ?? new PhotonError('not_found', none, { next: 'An operator adds one with: photoncloud-ctl catalog add URL' });
 }
 
 /**
  * Lists the apps whose name, description or tags have all words; those with a word in their name first. Throws `not_found` without a
- * catalogue, and as `Repository` if none can be read.
+ * catalog, and as `Repository` if none can be read.
  * @role viewer for stacks
  */
 export async function* searchApps(context: AgentsContext, { words = [] }: { words?: string[] }): AsyncGenerator<WarningEvent, ListedApp[]> {
@@ -156,7 +156,7 @@ export async function* searchApps(context: AgentsContext, { words = [] }: { word
   return apps.sort((a, b) => has(b.name) - has(a.name) || a.name.localeCompare(b.name));
 }
 
-/** Reads the template `[CATALOG/]NAME`. Throws `not_found`, `invalid_argument` if several catalogues have it, and as `Repository`. */
+/** Reads the template `[CATALOG/]NAME`. Throws `not_found`, `invalid_argument` if several catalogs have it, and as `Repository`. */
 export async function findTemplate(context: AgentsContext, given: string): Promise<FoundTemplate> {
   const [, only, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(given) ?? [];
   const paths = ['docker-compose.yml', 'template.toml', 'meta.json'].map((file) => pathOf(name, file));
@@ -167,14 +167,14 @@ export async function findTemplate(context: AgentsContext, given: string): Promi
     return { app: appOf(name, catalog.name, meta), catalog, texts: { compose, toml }, repository };
   });
   if (found.length > 1)
-    throw new PhotonError('invalid_argument', `several catalogues have the app ${name}`, {
+    throw new PhotonError('invalid_argument', `several catalogs have the app ${name}`, {
       next: `Name one: ${found.map(({ catalog }) => `${catalog.name}/${name}`).join(', ')}`,
     });
   if (found[0]) return { ...found[0], unsearched: failures.map(({ message }) => message) };
   if (failures[0]) throw failures[0];
   const names = (await readEach(context, only, [listing])).read.flatMap(appsIn).map((app) => app.name);
   const similar = nearest(name, names);
-  throw new PhotonError('not_found', `no catalogue has the app ${given}`, {
+  throw new PhotonError('not_found', `no catalog has the app ${given}`, {
     next: similar === undefined || similar === name ? 'See: photoncloud-ctl app search WORD' : `Did you mean ${similar}?`,
   });
 }

@@ -21,7 +21,7 @@ import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /**
- * One person's access to the agents. Each request throws `api_unreachable` if it gets no answer or its signal fires, `api_denied` or
+ * One person's access to the agents. Each request throws `api_unreachable` if it gets no response or its signal fires, `api_denied` or
  * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
  */
 export interface Agents<Channel = unknown> {
@@ -58,7 +58,7 @@ export interface Agents<Channel = unknown> {
   pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /** Sends the files of a new volume. Calls `read` only if the node needs them. */
   sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
-  /** Asks a builder about the repository of a stack, or else of a catalogue. `Repository` checks the answer, and lists the errors. */
+  /** Asks a builder about the repository of a stack, or else of a catalog. `Repository` checks the answer, and lists the errors. */
   git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Asks a node about the builds of a stack, and yields the messages of its answer. It needs the role `deployer` for the stack. */
   builds(nodeId: string, stack: string, question: BuildQuestion, signal: AbortSignal): AsyncIterable<Uint8Array>;
@@ -88,7 +88,7 @@ export interface ChannelsContext<Channel> {
 /** A node whose agent gave no usable answer. The operation continues without it. */
 export interface Unanswered {
   node_id: string;
-  /** For people; names the node. */
+  /** In words; names the node. */
   message: string;
 }
 

@@ -60,7 +60,7 @@ export interface WarningEvent {
   message: string;
 }
 
-/** The store has stopped answering, or answers again. The operation waits for it. */
+/** The store has stopped answering, or responds again. The operation waits for it. */
 export interface StoreEvent {
   type: 'store';
   reachable: boolean;

@@ -142,7 +142,7 @@ test('invalid requests are refused, and nothing is written', async () => {
   const before = await records();
   const refused: [() => Promise<unknown>, RegExp][] = [
     [() => apply(context, appOf('web', { databases: [{ server: 'none', env: 'URL' }] })), /there is no database server none/],
-    [() => apply(context, appOf('web', { run: { image: 'app:1', env: { URL: 'own' } } })), /sets the same variable/],
+    [() => apply(context, appOf('web', { run: { image: 'app:1', env: { URL: 'own' } } })), /sets the same environment variable/],
     [() => apply(context, appOf('one'), appOf('two')), /cannot keep the data of two apps apart/],
     [() => ops.putRecord(context, { kind: 'service', sources: sourcesOf(appOf('web')) }), /needs further records/],
     [() => ops.createDatabaseServer(context, { image: 'postgres:latest', name: 'new', resources }), /with a version/],
@@ -237,7 +237,7 @@ for (const step of ['dump', 'load'])
     const before = await read(context, server);
     const { change, outcome } = await upgrade(context, new RegExp(step));
     assert.equal(outcome, 'failed');
-    assert.match(change?.problem ?? '', new RegExp(`main-${step}-.* has failed.* returns to postgres:17`));
+    assert.match(change?.problem ?? '', new RegExp(`main-${step}-.* has failed.* rolls back to postgres:17`));
     assert.equal((await ops.listDatabases(context))[0]?.problem, change?.problem);
     assert.deepEqual(await readRecords(context, 'service'), [before]);
   });

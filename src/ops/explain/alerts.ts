@@ -98,7 +98,7 @@ export async function* testAlertChannel(context: OpContext, input: { name: strin
     if (clock.monotonic() >= progressMs) {
       progressMs = clock.monotonic() + progressEveryMs;
       const { kv } = await store.get(leaderKey(clusterId));
-      const awaited = kv ? 'the leading controller to send the test, and the receiver to answer' : 'a controller: none leads';
+      const awaited = kv ? 'the leading controller to send the test, and the receiver to respond' : 'a controller: none leads';
       yield { type: 'note', message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)` };
     }
     const { failure, test_id: tested } = (await readRecord(context, 'alert-state', [name])) ?? {};

@@ -1,5 +1,5 @@
 // Reads the usage, as the agents of all nodes report it.
-// Guarantees: a node that does not answer is named, and delays the others by seconds at most.
+// Guarantees: a node that does not respond is named, and delays the others by seconds at most.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTime } from '#ops/access/audit.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -188,7 +188,7 @@ class NodeLoads {
     this.#nodes = await nodeIdsOf(this.#context).then(
       (ids) => ids.filter((id) => only === undefined || id === only),
       (thrown: unknown) => {
-        // While the store does not answer, the known nodes still do.
+        // While the store does not respond, the known nodes still do.
         if (this.#nodes.length > 0) return this.#nodes;
         throw thrown;
       },
@@ -219,5 +219,5 @@ function failureOf(nodeId: string, thrown: unknown): string {
 }
 
 function silenceOf(nodeId: string): string {
-  return `${nodeId} does not answer; for the reason: photoncloud-ctl why node/${nodeId}`;
+  return `${nodeId} does not respond; for the reason: photoncloud-ctl why node/${nodeId}`;
 }

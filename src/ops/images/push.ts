@@ -113,7 +113,7 @@ function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: {
     const messages = agents.builds(node, stack, { type: 'image', id }, signal)[Symbol.asyncIterator]();
     const first = await messages.next();
     const sizes = first.done ? undefined : parseSizes(Buffer.from(first.value).toString());
-    if (!sizes) throw new PhotonError('api_unreachable', `the agent of ${node} sent no valid answer`);
+    if (!sizes) throw new PhotonError('api_unreachable', `the agent of ${node} sent no valid response`);
     return { sizes, read: () => ({ [Symbol.asyncIterator]: () => messages }) };
   };
   const open = (signal = context.signal): Promise<ImageContent> => {

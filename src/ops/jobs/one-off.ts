@@ -1,5 +1,5 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
-// Guarantees: checks the records and their grant before the first write. Deletes them at the end, also after an error or the signal.
+// Guarantees: checks the records and their grant before the first write. Deletes them at the end, even after an error or the signal.
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Run, Service } from '#model/core/generated.ts';

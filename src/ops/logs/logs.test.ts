@@ -41,18 +41,18 @@ test('a node that answers without any output hides that of the others for second
   await logs.return({ failed: false });
 });
 
-test('lines are merged by time, and a node that does not answer is an event', async () => {
+test('lines are merged by time, and a node that does not respond is an event', async () => {
   const { context } = await cluster({ a: () => [[lineAt(1, '1'), lineAt(4, '4')]], b: () => [[lineAt(2, '2')], [lineAt(3, '3')]] });
   await putWebOn(context, 'down');
   const { events, result } = await collect(readLogs(context, { subjects: ['web'] }));
   assert.deepEqual(
     events.flatMap((event) => (event.type === 'line' ? [event.text] : event.type === 'failed' ? [event.message] : [])),
-    ['web-down: no answer', '1', '2', '3', '4'],
+    ['web-down: no response', '1', '2', '3', '4'],
   );
   assert.deepEqual(result, { failed: true });
 });
 
-test('if a node does not answer, it is unknown which instances are gone', async () => {
+test('if a node does not respond, it is unknown which instances are gone', async () => {
   const { agents, context } = await cluster({ a: () => [] });
   const read = async (subject: string) => {
     const { events, result } = await collect(readLogs(context, { subjects: [subject], previous: true }));

@@ -1,5 +1,5 @@
 // Reads the output of instances, which their agents send.
-// Guarantees: with `follow`, no line is lost or doubled, also after lost connections, and new instances join in.
+// Guarantees: with `follow`, no line is lost or doubled, even after lost connections, and new instances join in.
 import { invalidParameterOf, type LogQuery, longestGrep, mostTail } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

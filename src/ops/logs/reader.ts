@@ -1,5 +1,5 @@
 // Reads the output of all selected instances at the same time.
-// Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
+// Guarantees: an instance's lines arrive once and in order, even after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
 import { type GoneInstance, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
@@ -38,7 +38,7 @@ type NamedSubject = Extract<LogSubject, { name: string }>;
 /** With times if it is removed. */
 type Found = PlacedInstance & Partial<GoneInstance>;
 
-const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
+const noneGone = 'no instance was removed. After a restart, an instance still has its earlier output: leave out --previous';
 const noneFound = 'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
 /** Of one node, for removed instances. */
 const mostOpen = 100;
@@ -248,7 +248,7 @@ function continued({ sinceMs: _since, tail: _tail, ...rest }: LogQuery, after: s
   return { ...rest, after };
 }
 
-/** Returns the last attempts of a run's tasks, also if they have ended. */
+/** Returns the last attempts of a run's tasks, even if they have ended. */
 function tasksOf(run: JobRun | undefined): PlacedInstance[] {
   const { service = '', tasks = [] } = run ?? {};
   return tasks.flatMap(({ instance_id, node_id }) =>

@@ -98,7 +98,7 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
     return createMove(context, { ...request, trigger: 'revert' });
   }
   if (!tables.liveness.has(from)) {
-    const revert = `. If its machine is off, you can return to the outdated copy, without the later writes: ${revertCommand(input.name, to)}`;
+    const revert = `. If its machine is off, you can revert to the outdated copy, without the later writes: ${revertCommand(input.name, to)}`;
     const next = `Start it, or restore a backup${nodesWithOldCopy(planning, slot).includes(to) ? revert : ''}`;
     refuse(`the agent of node ${from}, which has the data, does not run`, next);
   }

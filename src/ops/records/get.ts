@@ -65,7 +65,7 @@ export interface Listing {
 }
 
 /**
- * Returns records as `listRecords` does, for what a person typed: the last part of an id is enough. Throws `not_found` if an id matches no
+ * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough. Throws `not_found` if an id matches no
  * record, and `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */

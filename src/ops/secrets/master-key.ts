@@ -1,4 +1,4 @@
-// Rotates, seals and unseals the master key. Controllers do the work, and finish it also if the caller ends.
+// Rotates, seals and unseals the master key. Controllers do the work, and finish it even if the caller ends.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';

@@ -116,5 +116,5 @@ test('a wrong answer of a builder is no image, and its log changes no terminal',
   t.mock.method(agents, 'builds', async function* () {
     yield Buffer.from(JSON.stringify({ app: { id: 'registry.example/other:1', volumes: [] } }));
   });
-  await assert.rejects(build('build: .'), /sent no valid answer/);
+  await assert.rejects(build('build: .'), /sent no valid response/);
 });

@@ -105,7 +105,7 @@ export async function* buildLog(
     for (const { text } of splitter.push(Buffer.from(bytes))) yield { type: 'build_output', text: plainText(text) };
 }
 
-/** Lets all builders delete the cache and the logs of a stack, and warns of each that does not answer. */
+/** Lets all builders delete the cache and the logs of a stack, and warns of each that does not respond. */
 export async function* forgetBuilds(context: AgentsContext, stack: string): AsyncGenerator<WarningEvent> {
   const builders = (await readRecords(context, 'node')).flatMap(({ node_id: id, roles }) => (roles?.includes(builderRole) ? id : []));
   if (builders.length === 0) return;

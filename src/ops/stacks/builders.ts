@@ -1,4 +1,4 @@
-// Asks the builders of a stack, or those of catalogues.
+// Asks the builders of a stack, or those of catalogs.
 // Guarantees: a stack has the same builder while that node runs and is able, so its caches are used. Each answer is limited in time.
 import { mostContent } from '#api/git-protocol.ts';
 import { bytesText } from '#model/core/bytes.ts';
@@ -84,6 +84,6 @@ export class Builders {
 
   /** Throws `api_unreachable` for the last answer. */
   refuse(): never {
-    throw new PhotonError('api_unreachable', `the agent of ${this.node} sent no valid answer`);
+    throw new PhotonError('api_unreachable', `the agent of ${this.node} sent no valid response`);
   }
 }

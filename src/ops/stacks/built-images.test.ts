@@ -14,7 +14,7 @@ import { deployStack } from './deploy.ts';
 const [own, planted] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [string, string];
 const key = keyOf('demo', 'service', 'shop-web');
 
-/** The agent of a node named `silent` does not answer. */
+/** The agent of a node named `silent` does not respond. */
 async function clusterOf(nodes: Record<string, Partial<Node>>) {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
@@ -65,7 +65,7 @@ test('a built image goes to the nodes that may run its service, and stays withou
   );
   assert.deepEqual(
     events.flatMap((event) => (event.type === 'warning' ? [event.message] : [])),
-    ['could not send app to silent: no answer'],
+    ['could not send app to silent: no response'],
   );
   await deploy(`${placement}, environment: [A=1]`);
   assert.equal((await stored())?.run?.image, own);

@@ -66,7 +66,7 @@ export async function askAll<T>(
   );
 }
 
-/** Checks whether a node will give no answer later either. */
+/** Checks whether a node will give no response later either. */
 export function isTurnedOff(error: PhotonError | undefined): boolean {
   return error?.code === 'policy_refused' || error?.code === 'unsupported';
 }
@@ -89,7 +89,7 @@ function warningsFor(
     isNamed(node) ? relevant.includes(node) : needed.includes(node) && !isTurnedOff(errors.get(node.node_id)),
   );
   if (silent.length === 0)
-    return failed.map(({ node_id: id }) => escapeInvisible(`${describe(id)}. The deployment continues without its answer`));
+    return failed.map(({ node_id: id }) => escapeInvisible(`${describe(id)}. The deployment continues without its response`));
   const problem = describe(...silent.map(({ node_id: id }) => id));
   if (isCommit)
     throw new PhotonError('api_unreachable', escapeInvisible(problem), { next: 'Start the node, or exclude it with deploy.placement' });

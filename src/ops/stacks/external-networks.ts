@@ -9,7 +9,7 @@ import { askAll, isTurnedOff } from './existing.ts';
 
 /**
  * Returns what the services get, and yields what the user must know of it.
- * Throws as `decideAttachments`, and `invalid_argument` if a new service may need a network of a node that does not answer.
+ * Throws as `decideAttachments`, and `invalid_argument` if a new service may need a network of a node that does not respond.
  */
 export async function* findAttachments(context: AgentsContext, facts: NetworkFacts): AsyncGenerator<MessageEvent, Attachments['attached']> {
   const { mayGrant, named, present } = facts;
@@ -24,7 +24,7 @@ export async function* findAttachments(context: AgentsContext, facts: NetworkFac
     if (node === facts.replacedOn) throw refusal(problem, 'Deploy again when the node responds');
     if (!isTurnedOff(error) && undecidedOn(node, facts, attached))
       throw refusal(problem, `Deploy again when the node responds. If it has no such network, add ${ignoring([node])}`);
-    warnings.push(`${problem}. The deployment continues without its answer`);
+    warnings.push(`${problem}. The deployment continues without its response`);
   }
   if (!mayGrant && nodes.length > 0 && present.length === 0)
     notes.push(

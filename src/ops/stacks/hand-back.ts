@@ -21,7 +21,7 @@ import { answerMs } from './existing.ts';
 
 /**
  * Requests that the controller deletes a stack, and starts the containers that it has replaced. Also cancels a takeover. Throws `not_found`
- * if there was none, and `invalid_argument` if a container or its network was removed; without `force`, also if the stack or the place
+ * if there was none, and `invalid_argument` if a container or its network was removed; without `force`, it does so too if the stack or the place
  * of its data has changed.
  * @role operator, changes
  */

@@ -1,5 +1,5 @@
 // Pins the services of a stack to digests of their tags.
-// Guarantees: a service that is to be updated never stays as it is because its registry did not answer.
+// Guarantees: a service that is to be updated never stays as it is because its registry did not respond.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { type Change, grantSubject } from '#ops/write/change.ts';
@@ -22,7 +22,7 @@ export interface PullInput {
   policyOf: (service: Service) => PullPolicy | undefined;
   /** Returns the digest that a service must run, whatever its tag names now. */
   digestOf?: (service: Service) => string | undefined;
-  /** The next step if a registry does not answer. */
+  /** The next step if a registry does not respond. */
   otherwise: string;
 }
 
@@ -96,5 +96,5 @@ export async function askRegistries(
     if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
     return tags.map(() => ({ refusal: `no controller has asked its registry: ${thrown.message}`, advice: thrown.next }));
   });
-  return new Map(tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no answer' }]));
+  return new Map(tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no response' }]));
 }

@@ -44,7 +44,7 @@ export interface ProjectQuery {
   variables?: Record<string, string> | undefined;
 }
 
-/** Without `stack`, the repository is a catalogue. */
+/** Without `stack`, the repository is a catalog. */
 interface RepositorySource {
   stack?: string | undefined;
   remote: GitRemote;
@@ -64,7 +64,7 @@ export async function openRepository(context: AgentsContext, source: RepositoryS
 
 /**
  * Each method throws:
- * - `git_unreachable` if the server does not answer or responds with 404, and `api_unreachable` if the builder does not;
+ * - `git_unreachable` if the server does not respond or responds with 404, and `api_unreachable` if the builder does not;
  * - `git_denied` if the server refuses the credentials, and `host_key_changed`;
  * - `not_found` for an unknown ref or commit, and `too_large` or `invalid_argument` for its content;
  * - `policy_refused` for the server's address, and `unsupported` or `disk_full` for the builder's machine.

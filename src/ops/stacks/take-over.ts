@@ -155,7 +155,7 @@ export function* withTakenImages(
   return kept;
 }
 
-/** Returns the services of a later deployment with the host names that they have kept, also after `stack delete`. */
+/** Returns the services of a later deployment with the host names that they have kept, even after `stack delete`. */
 export function withTakenHostnames({ containers }: Takeover, services: readonly Service[]): Service[] {
   const kept = containers.filter((one) => one.has_kept_hostname);
   return services.map((service) =>

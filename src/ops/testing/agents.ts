@@ -44,7 +44,7 @@ export interface MemoryNode {
   git?: { answer(stack: string | undefined, request: GitRequest): AsyncIterable<Uint8Array> };
 }
 
-/** The agents of other nodes than `nodes` do not answer. They allow tunnels, but have no channels. */
+/** The agents of other nodes than `nodes` do not respond. They allow tunnels, but have no channels. */
 export class MemoryAgents implements Agents<never> {
   readonly nodes: Record<string, MemoryNode>;
   /** Each as `NAME on NODE`. */
@@ -181,7 +181,7 @@ export class MemoryAgents implements Agents<never> {
 
   #node(nodeId: string): MemoryNode {
     const node = this.nodes[nodeId];
-    if (!node) throw new PhotonError('api_unreachable', 'no answer');
+    if (!node) throw new PhotonError('api_unreachable', 'no response');
     return node;
   }
 }

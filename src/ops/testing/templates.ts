@@ -1,6 +1,6 @@
-// A small catalogue, for tests. Its app serves its mounted directory with busybox, at two ports.
+// A small catalog, for tests. Its app serves its mounted directory with busybox, at two ports.
 
-/** Returns the files of the catalogue, by path. `page`: the text that the app serves. */
+/** Returns the files of the catalog, by path. `page`: the text that the app serves. */
 export function catalogFiles({ image = 'notes:1', page = 'first' } = {}): Record<string, string> {
   const meta = (description: string, ...tags: string[]): string => JSON.stringify({ version: '1.0', description, tags });
   return {

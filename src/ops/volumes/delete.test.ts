@@ -17,10 +17,10 @@ test('delete refuses a volume in use, a directory, a volume of another program, 
   const { agents, context } = await cluster();
   for (const [name, confirm, message] of [
     ['db-data', true, /^backup, db use it$/],
-    ['/srv/app', true, /directory of the machine, which PhotonCloud never deletes/],
+    ['/srv/app', true, /bind mount, whose directory PhotonCloud never deletes/],
     ['legacy', true, /PhotonCloud did not create it/],
-    ['mails', true, /^nothing was deleted, because the node can't be asked: no answer$/],
-    ['old', false, /^this deletes 2 KiB on n2 for good$/],
+    ['mails', true, /^nothing was deleted, because the node can't be asked: no response$/],
+    ['old', false, /^this deletes 2 KiB on n2 permanently$/],
   ] as const)
     await assert.rejects(deleteVolume(context, { name, confirm }), { code: confirm ? 'unsupported' : 'unconfirmed', message });
   assert.deepEqual(agents.deleted, []);

@@ -1,5 +1,5 @@
 // Deletes a volume with its data, through the agents of its nodes.
-// Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not answer. The volume records change only after
+// Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not respond. The volume records change only after
 // the data is gone, so that a repeated command completes an interrupted one.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -22,7 +22,7 @@ export interface DeleteVolumeInput {
   name: string;
   /** Only on this node. */
   node?: string | undefined;
-  /** Confirms that the data is deleted for good. Without it, the error says how much data that is. */
+  /** Confirms that the data is deleted permanently. Without it, the error says how much data that is. */
   confirm?: boolean | undefined;
 }
 
@@ -70,7 +70,7 @@ async function deleteThrough(context: OpContext, agents: Agents, { confirm, name
     const what = rows.map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`).join(', ');
     const only = node === undefined ? '' : ` --node ${node}`;
     const unique = rows.some(({ mark }) => mark === 'diverged') ? ', with writes that no other copy or backup may have' : '';
-    throw new PhotonError('unconfirmed', `this deletes ${what} for good${unique}`, {
+    throw new PhotonError('unconfirmed', `this deletes ${what} permanently${unique}`, {
       where: `volume ${name}`,
       next: `To confirm: photoncloud-ctl volume delete ${name}${only} --yes`,
     });
@@ -91,7 +91,7 @@ function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
   const { in_use: isUsed, node_id: node, services, volume } = row;
   // The agent then removes only the mark, once the directory is gone.
   if (volume.startsWith('/') && row.mark === undefined)
-    stopAt(row, 'it is a directory of the machine, which PhotonCloud never deletes', `Delete its files on ${node}`);
+    stopAt(row, 'it is a bind mount, whose directory PhotonCloud never deletes', `Delete its files on ${node}`);
   if (services.length > 0) {
     const [first = ''] = services;
     stopAt(
@@ -108,7 +108,7 @@ function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
   if (isUsed) stopAt(row, 'an instance that uses it has not ended yet', 'Run the command again in a while');
 }
 
-/** Throws if the agent of its node does not answer, or did not create the volume. */
+/** Throws if the agent of its node does not respond, or did not create the volume. */
 function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
   const { is_own: isOwn, node_id: node, volume } = row;
   const problem = tables.nodes.has(node) ? problems.get(node) : 'the record of its node is missing or invalid';

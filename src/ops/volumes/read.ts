@@ -1,5 +1,5 @@
 // Reads the volumes of the cluster: from the records, and their sizes from the agents.
-// Guarantees: a node that does not answer delays the others by a few seconds at most.
+// Guarantees: a node that does not respond delays the others by a few seconds at most.
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
@@ -8,14 +8,14 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 
-/** Why some sizes are absent: a node did not answer, or its agent is still `measuring`. */
+/** Why some sizes are absent: a node did not respond, or its agent is still `measuring`. */
 export type VolumeEvent = UnansweredEvent | { type: 'measuring'; message: string };
 
 /** The volumes of a cluster, with the records that they were read from. */
 export interface Volumes {
   rows: VolumeRow[];
   tables: ClusterTables;
-  /** Why a node has not answered, by node. */
+  /** Why a node has not responded, by node. */
   problems: ReadonlyMap<string, string>;
 }
 

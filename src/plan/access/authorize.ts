@@ -37,7 +37,7 @@ const agentFunctions = {
   builds: 'deployer',
   /** To let a builder fetch from a URL. */
   git: 'deployer',
-  /** To read the repository of a catalogue. */
+  /** To read the repository of a catalog. */
   catalog: 'viewer',
 } as const satisfies Record<string, PersonRole>;
 
@@ -213,6 +213,6 @@ function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): stri
     return `${instance ?? service} is outside the stacks in which you are ${role}`;
   // The archive of an agent may have output from a time when another stack had this name.
   if (call.function === 'logs' && !isOfStack) return 'with a role for a stack, add stack=NAME to the request';
-  // A terminal has the access of its app, and a tunnel reaches what an app with the machine's network does.
+  // A terminal has the access of its app, and a tunnel reaches what an app with the host network does.
   return role === 'operator' && hasGrant ? `${service} has access to its machine, so ${lack}` : undefined;
 }

@@ -78,7 +78,7 @@ const always: readonly StoreLimit[] = [
   },
   {
     id: 'lasting_watches',
-    message: 'a client that loses a permission still receives the changes that it watches, until its connection ends',
+    message: 'a client that loses a permission still receives the changes that it watches, until its connection closes',
     next: 'To end all watches at once, restart the etcd members one after another',
   },
   {

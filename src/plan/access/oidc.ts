@@ -8,7 +8,7 @@ type Claims = Readonly<Record<string, unknown>>;
 
 export interface RefusedClaims {
   user: string;
-  /** For the audit. */
+  /** For the audit log. */
   reason: 'missing_claim' | 'no_role';
   refusal: string;
   next: string;

@@ -10,7 +10,7 @@ export interface RoleBinding {
   stack?: string;
 }
 
-/** `name` is the actor in the audit. */
+/** `name` is the actor in the audit log. */
 export interface Person {
   name: string;
   roles: readonly RoleBinding[];

@@ -46,7 +46,7 @@ test('a root counts as trusted if the bundle has it and every sidecar has read i
   assert.deepEqual(trustedHere(node([a, b], serves(a, b))), ['root-a', 'root-b']);
   assert.deepEqual(trustedHere(node([a, b], serves(a))), ['root-a']);
   assert.deepEqual(trustedHere(node([a], serves(a, b))), ['root-a']);
-  assert.equal(trustedHere(node([a, b], serves(a, b), { asked: new Set() })), undefined, 'a sidecar that does not answer');
+  assert.equal(trustedHere(node([a, b], serves(a, b), { asked: new Set() })), undefined, 'a sidecar that does not respond');
   assert.equal(trustedHere(node([a, b], serves(a), { processes: { known: false, reason: 'x' } })), undefined);
   const stopped = { known: true, value: new Map([['mesh-agent', { state: 'exited' as const }]]) } as const;
   const ended = node([a, b], serves(a), { processes: stopped, asked: new Set(), served: new Map() });

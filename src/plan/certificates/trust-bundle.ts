@@ -31,7 +31,7 @@ export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined
   if (!trust) return [];
   if (!trust.record || trust.bundle.length === 0 || (mesh.enabled && !mesh.processes.known)) return undefined;
   const running = mesh.processes.known && [...mesh.processes.value.values()].some(({ state }) => state === 'running');
-  // If a sidecar does not answer, its roots are unknown. A stopped sidecar reads the bundle when it starts.
+  // If a sidecar does not respond, its roots are unknown. A stopped sidecar reads the bundle when it starts.
   if (running && [...mesh.files.keys()].some((service) => !mesh.asked.has(service))) return undefined;
   const served = [...mesh.served.values()].filter(({ fingerprintSha256 }) => fingerprintSha256 !== '');
   const bundles = [trust.bundle, ...served.map(({ trusts }) => trusts)];

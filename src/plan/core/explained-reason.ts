@@ -3,7 +3,7 @@
 import type { ReasonDetails } from '#model/core/generated.ts';
 import { readReason, type ReasonFields, reasonTextOf, sentenceOf } from '#model/explain/reasons.ts';
 
-/** A reason with its sentence, from the catalogue or from a record. */
+/** A reason with its sentence, from the catalog or from a record. */
 export interface ExplainedReason {
   reason: string;
   message: string;

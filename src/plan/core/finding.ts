@@ -11,7 +11,7 @@ export interface Finding {
   advice?: string;
 }
 
-/** `cause`: absent if the catalogue has no reason for it. */
+/** `cause`: absent if the catalog has no reason for it. */
 export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string; cause?: Reason };
 
 /** Why a fact could not be read. */
@@ -19,7 +19,7 @@ export interface Unknown {
   unknown: string;
   /** How to find out. */
   next: string;
-  /** The store does not answer, which is a fault of its own. */
+  /** The store does not respond, which is a fault of its own. */
   isOutage?: boolean;
 }
 

@@ -5,7 +5,7 @@ import type { Explained } from '#model/explain/reasons.ts';
 export interface Action<Kind extends string = string> {
   kind: Kind;
   key: string;
-  /** Why, for people. */
+  /** Why, in words. */
   reason: string;
 }
 

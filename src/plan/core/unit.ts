@@ -70,7 +70,7 @@ export interface Unit {
    * A container's address on its service's bridge, also while it is stopped if the address is fixed; absent if this machine can't reach it.
    */
   address?: string;
-  /** Set if the container is on the machine's network. */
+  /** Set if the container is on the host network. */
   hasHostNetwork?: true;
   /** The id of the container whose namespaces it joins. */
   joined?: string;
@@ -180,7 +180,7 @@ export interface UnitSpec {
   network?: string;
   /** The id of the container that `container.join` means. */
   joined?: string;
-  /** The cgroup by which the packet filter knows a container on the machine's network. */
+  /** The cgroup by which the firewall knows a container on the host network. */
   cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;

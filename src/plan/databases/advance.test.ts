@@ -265,7 +265,7 @@ for (const change of [{}, { update: { auto_rollback: true } }, { update: { pause
     );
   });
 
-test('a server that keeps its volume is rolled back like any service, also if it gets a volume that it cannot write', () => {
+test('a server that keeps its volume is rolled back like any service, even if it gets a volume that it cannot write', () => {
   const cluster = clusterWithServer();
   cluster.becomesReady = () => false;
   const server = serviceIn(cluster, 'main');

@@ -126,7 +126,7 @@ function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
   const goBack = (why: string, output: string[] = []): Step =>
     waiting(
       { ...change, phase: 'returning', problem: problemOf(at, why), ...(output.length > 0 && { output }) },
-      'returning to the previous version',
+      'rolling back to the previous version',
     );
   if (server.image !== upgrade.image || !hasNewVolume(entry.record.run, begun))
     return goBack('its image or its volume was changed meanwhile');
@@ -177,7 +177,7 @@ function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, beg
   const { image, volumes = [] } = begun.dump.run ?? {};
   const [previous = '', next] = volumes.map(({ source }) => source);
   const { output: _output, problem, ...succeeded } = change;
-  const back = `The server returns to ${image}, with all its data. To delete the incomplete copy: photoncloud-ctl volume delete ${next}`;
+  const back = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: photoncloud-ctl volume delete ${next}`;
   const result = hasFailed
     ? { ...change, problem: `${problem?.slice(0, 600)}. ${back}` }
     : { ...succeeded, upgrade: { ...upgrade, previous_volume: previous } };

@@ -219,7 +219,7 @@ test('a joiner stops when its target gets a grant, and runs again if both have o
   ]);
 });
 
-test('the target of a granted joiner needs a grant, also if it has one for later revisions', () => {
+test('the target of a granted joiner needs a grant, even if it has one for later revisions', () => {
   for (const access of [[], ['pid']]) {
     const cluster = clusterOf(inPod('pod-main'));
     if (access.length > 0) cluster.grant('pod-main', ...access);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeHostAccess } from './describe-access.ts';
 
-test('access that leads to root is called full control, also if it is read-only', () => {
+test('access that leads to root is called full control, even if it is read-only', () => {
   const paths = ['/', '/run', '/run/dbus', '/var', '/var/run/docker.sock', '/srv/podman.sock', '/etc', '/proc', '/dev', '/var/lib/docker'];
   const all = [
     ...[...paths, '/var/lib/photoncloud-store'].flatMap((path) => [`read:${path}`, `write:${path}`]),

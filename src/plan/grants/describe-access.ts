@@ -46,7 +46,7 @@ const limitedDevices = /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$
 const limitedRules = /^c (81|116|166|188|226):/;
 
 const limitedCapabilities: Readonly<Record<string, string>> = {
-  NET_ADMIN: 'changes interfaces, routes and the packet filter of its network',
+  NET_ADMIN: 'changes interfaces, routes and the firewall of its network',
   NET_BROADCAST: 'sends broadcasts',
   IPC_LOCK: 'locks any amount of memory',
   SYS_NICE: 'raises its priority above other programs',
@@ -130,9 +130,9 @@ function partsOf(access: string): [string, string] {
         "the app gets the machine's calls to it; or pulls of its image, its callers and routes reach the program that listens there",
       ];
     case 'network':
-      return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
+      return ['the host network', 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
     case 'pid':
-      return ["the machine's processes", 'sees and ends them all, and reads the files and keys of other services'];
+      return ["the machine's processes", 'sees and kills them all, and reads the files and keys of other services'];
     case 'ipc':
       return ["the machine's shared memory", `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`];
     case 'metadata':
@@ -151,7 +151,7 @@ export function describeHostAccess(access: string): string {
 }
 
 /** Describes a secret that another user has set. The operator must see it: a secret decides what an app does, like its command. */
-export function describeSecret({ created_by: person = 'an unknown person', is_new: isNew, name, version }: OthersSecret): string {
+export function describeSecret({ created_by: person = 'an unknown user', is_new: isNew, name, version }: OthersSecret): string {
   return escapeInvisible(`The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`);
 }
 

@@ -38,7 +38,7 @@ test('each way to /dev, /proc, /sys or over the whole container is refused', asy
     [['/a', '/x'], { ':x': '/a/b', '/a:b': '/dev' }, /into each other/],
     [['/etc/hosts', '/a/b/c'], { ':a/b/c': '/etc/hosts/x' }, /inside the file \/etc\/hosts/],
     [['/a/../b'], {}, /has \.\./],
-    [['/x'], { ':x': 'x' }, /too many links/],
+    [['/x'], { ':x': 'x' }, /too many symlinks/],
     [['/a'], { ':dev': '/a' }, /\/dev is a link/],
   ];
   for (const [targets, links, expected] of cases) assert.match((await problemOf(targets, links)) ?? '', expected, targets.join());

@@ -45,7 +45,7 @@ export async function targetProblem<Mount extends TargetMount>(
       const found = await follow(mount, placed, files);
       if (typeof found === 'string') return `the mount at ${mount.target} ${found}`;
       const other = next.find((one) => passes(one, found) || passes(found, one));
-      if (other) return `a link leads the mounts at ${other.mount.target} and ${mount.target} into each other`;
+      if (other) return `a symlink leads the mounts at ${other.mount.target} and ${mount.target} into each other`;
       next.push(found);
     }
     placed.push(...next);
@@ -97,11 +97,11 @@ async function follow<Mount extends TargetMount>(
     // That of a joiner comes from its target, where it may be a directory with links.
     if (isEntry && outer && isNetworkFile(outer.mount.target)) return `is inside the file ${outer.mount.target}`;
     if (isEntry && outer && files.isShared(outer.mount))
-      return `is inside the shared volume at ${outer.mount.target}, where another container can replace it with a link`;
+      return `is inside the shared volume at ${outer.mount.target}, where another container can replace it with a symlink`;
     const link = isEntry ? await files.linkAt(outer?.mount, inside) : undefined;
     way.push(path);
     if (link === undefined) place = path;
-    else if (++links > mostLinks) return 'has too many links';
+    else if (++links > mostLinks) return 'has too many symlinks';
     else {
       names.unshift(...link.split('/'));
       if (link.startsWith('/')) place = '/';

@@ -25,7 +25,7 @@ export interface AccessRequest extends GrantTerms {
   is_seen?: true;
   /** `executes` comes from the store, and not from the operator's documents. */
   is_stored?: true;
-  /** The versions of secrets that another person has set. */
+  /** The versions of secrets that another user has set. */
   secrets?: OthersSecret[];
   /** The fields of the service that decide what executes. */
   executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'backup' | 'mesh_mode'>>;

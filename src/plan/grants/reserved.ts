@@ -1,5 +1,5 @@
 // What a grant reserves, because its service trusts it: its volumes, the namespaces that it has or joins, and the names that it calls. Pure.
-// Guarantees: a volume is reserved also if it leads to a granted service only through other services. A grant for later revisions reserves
+// Guarantees: a volume is reserved even if it leads to a granted service only through other services. A grant for later revisions reserves
 // only for its previous ones: every deployer has its access already.
 import type { Grant, Run, Service } from '#model/core/generated.ts';
 import { volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';

@@ -61,7 +61,7 @@ test('an image is removed only if this agent has pulled every name of it, and ca
   assert.deepEqual(removed({ stored: [stored('a')] }), [], 'not pulled by this agent');
 });
 
-test('an image that another program has used is no longer the own one, also after that program has left', () => {
+test('an image that another program has used is no longer the own one, even after that program has left', () => {
   const own = [pulled('a', 900), pulled('b', 900), pulled('gone', 900), pulled('ahead', -50)];
   const all = [stored('a', { usedBy: 'others' }), stored('b', { usedBy: 'cluster' }), stored('ahead')];
   const left = stillPulled(own, all, nowMs);

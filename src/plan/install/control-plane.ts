@@ -14,7 +14,7 @@ export interface Member {
   /** `joining`: it has no vote yet. */
   state: 'leader' | 'follower' | 'joining' | 'no_quorum' | 'unreachable';
   isEmbedded: boolean;
-  /** Absent if it does not answer. */
+  /** Absent if it does not respond. */
   version?: string;
 }
 
@@ -37,7 +37,7 @@ function requireQuorum(members: readonly Member[]): void {
   if (toleranceOf(members) < 0)
     throw refusal(
       'the store has no quorum',
-      'Start its lost machines. If they are lost for good, restore a backup: docs/guides/disaster-recovery.md',
+      'Start its lost machines. If they are lost permanently, restore a backup: docs/guides/disaster-recovery.md',
     );
 }
 

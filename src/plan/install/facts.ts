@@ -40,9 +40,9 @@ export interface DockerFacts {
   version: string;
   /** Whether it comes from a snap. */
   isSnap?: boolean;
-  /** The versions of its API; absent if dockerd does not answer. */
+  /** The versions of its API; absent if dockerd does not respond. */
   api?: EngineVersion;
-  /** Absent if dockerd does not answer, or has no API version in common with PhotonCloud. */
+  /** Absent if dockerd does not respond, or has no API version in common with PhotonCloud. */
   info?: { liveRestore: boolean; isInSwarm: boolean };
   /** The text of daemon.json; absent if there is none. */
   settings?: string;

@@ -71,7 +71,7 @@ test('a restore keeps the recovery key, starts all programs again, and replaces 
   assert.match(member?.advice ?? '', /uninstall; mv \/etc\/photoncloud\/etcd\.env /);
 });
 
-test('a complete installation needs no change, also if its own programs use their ports', () => {
+test('a complete installation needs no change, even if its own programs use their ports', () => {
   const listeners = [2379, 8443, 9102, 80].map((port) => ({ port, owner: 'node' }));
   const { names, text } = plan({ configured: all, running: all, listeners }, allFiles);
   assert.deepEqual([names, text], [[], '']);

@@ -93,7 +93,7 @@ function planCluster({ networks }: MachineFacts, { serviceRange: named }: Instal
 function planRestore({ configured }: MachineFacts, { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles): Planned<ClusterChange> {
   const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old`;
   const { settings } = unitPrograms['photoncloud-etcd'];
-  const leave = `restore on another machine. If most members are lost for good, continue here, with this machine's volumes: photoncloud-ctl uninstall; mv ${settings} ${settings}.old`;
+  const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: photoncloud-ctl uninstall; mv ${settings} ${settings}.old`;
   const troubles = [
     hasStore && failure(`this machine has a store: ${installPaths.store}`, `to continue with it, omit --restore; ${replace}`),
     hasUnfinishedStore && failure('an install was interrupted on this machine', 'delete its files: photoncloud-ctl uninstall --purge'),

@@ -133,7 +133,7 @@ function checkStart(step: Step, task: Task, view: InstanceView): void {
 function failingSinceMs({ record }: InstanceView): number | undefined {
   const waits = startWaits.some((code) => hasReason(record, code));
   if (!waits && !startFailures.some((code) => hasReason(record, code))) return undefined;
-  // An engine that does not answer may have started the container.
+  // An engine that does not respond may have started the container.
   if (hasReason(record, 'engine_unreachable') && record.container_id !== undefined) return undefined;
   return parseTimestamp((waits ? record.last_heartbeat : undefined) ?? record.registered_at ?? '') ?? 0;
 }

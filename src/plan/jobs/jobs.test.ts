@@ -388,12 +388,12 @@ test("an attempt that waits too long for its engine is cancelled, but only if it
     cluster.put('node', {
       ...node,
       conditions: [
-        { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'no answer', since },
+        { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'no response', since },
       ],
     });
     // The image pull before that took long.
     cluster.pass(300);
-    const reason = reasonFields(reasonOf('engine_unreachable', { problem: 'no answer' }));
+    const reason = reasonFields(reasonOf('engine_unreachable', { problem: 'no response' }));
     const reported = { ...first, ...reason, last_heartbeat: timestamp(cluster.nowMs), ...(begun && { container_id: 'c1' }) };
     cluster.put('instance', reported);
     cluster.settle();

@@ -18,7 +18,7 @@ export interface OneOff {
   workdir?: string | undefined;
   /** Does not wait for the services that it depends on. */
   noDeps?: boolean | undefined;
-  /** Connects the container's input and output with the person. Absent: it has no input, and its output is in its logs. */
+  /** Connects the container's input and output with the caller. Absent: it has no input, and its output is in its logs. */
   attach?: 'pipes' | 'terminal' | undefined;
 }
 

@@ -15,7 +15,7 @@ const stream = Buffer.concat([
   frame(1, '2026-12-01T00:00:00.200000000Z line\n'),
 ]);
 
-test('the pieces of a long line are joined, also if stderr has a line between them', () => {
+test('the pieces of a long line are joined, even if stderr has a line between them', () => {
   for (const size of [1, 7, 50, stream.length]) {
     const frames = new DockerFrames();
     const lines = [];

@@ -1,6 +1,6 @@
 // Decides which archived logs of removed instances are deleted. Pure.
 
-/** The saved output of an instance that is gone. */
+/** The saved output of a removed instance. */
 export interface ArchivedFile {
   path: string;
   service: string;

@@ -44,7 +44,7 @@ export interface Step {
 
 /** How long services stay stopped for a last pass that meets a problem, and for any last pass besides ten times the expected time. */
 export const stopLimitsMs = { troubled: 60_000, any: 600_000 };
-/** A move is done after this time, also if its services are not ready. */
+/** A move is done after this time, even if its services are not ready. */
 const startLimitMs = 120_000;
 
 /** Plans the next step of a move that has not ended, and returns its record after that step. */

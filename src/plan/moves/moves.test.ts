@@ -180,7 +180,7 @@ for (const node of ['a', 'b'])
 
 test('a last pass that reports a problem for a minute, or nothing for ten, ends the stop', () => {
   for (const [status, seconds, problem] of [
-    [{ state: 'running', problem: 'b does not answer' }, 60, 'node a: b does not answer'],
+    [{ state: 'running', problem: 'b does not respond' }, 60, 'node a: b does not respond'],
     [undefined, 600, 'its last pass timed out'],
   ] as const) {
     const cluster = clusterWith();

@@ -89,7 +89,7 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
     return `the restore has failed, and is repeated: ${last.problem}`;
   if (context.nodes.massLoss) return 'many nodes are lost at once';
   if (node.entry?.record.api_port === undefined) return 'the node has no API port, at which the controller could check its machine';
-  if (machine === 'answers') return 'the machine still answers at its address, so the instance may still run';
+  if (machine === 'answers') return 'the machine still responds at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
   // The dump has fewer writes, so it follows only on two replays that suggest damaged WAL.
   const isDamaged = [last, failed.at(-2)].every((one) => one?.restore?.archive?.has_failed);

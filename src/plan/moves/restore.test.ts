@@ -80,7 +80,7 @@ test('with a revision, its image loads the data, and the newer one never starts 
   cluster.restore({ revision });
   cluster.wait(3600);
   assert.deepEqual([phases(cluster), cluster.placesOf()], [['starting'], []]);
-  assert.match(blocked(cluster), /until db has returned to revision/);
+  assert.match(blocked(cluster), /until db has rolled back to revision/);
   cluster.put('service', withData('db'));
   cluster.settle(200, () =>
     assert.ok(cluster.assignments('db').every(({ desired, run }) => desired !== 'running' || run?.image === 'app:1')),
@@ -277,7 +277,7 @@ test('recover starts nothing while two writers or a large loss of data are possi
   const db = withData('db', recovering);
   const job = withData('import', { kind: 'job', ports: {}, protocol: 'tcp' });
   const cases: [RegExp, Service[], (cluster: RestoringCluster) => unknown][] = [
-    [/still answers/, [db], (cluster) => cluster.silentForMs.set('n0', 'answers')],
+    [/still responds/, [db], (cluster) => cluster.silentForMs.set('n0', 'answers')],
     [/may not have stopped/, [db], (cluster) => cluster.silentForMs.delete('n0')],
     [/may not have stopped/, [db], (cluster) => cluster.silentForMs.set('n0', 3000)],
     [/many nodes/, [db], (cluster) => (cluster.wait(31), ['n1', 'n2', 'n3'].map((id) => cluster.die(id)))],
@@ -304,7 +304,7 @@ test('recover starts nothing while two writers or a large loss of data are possi
   }
 });
 
-test('a recovery ends if the machine answers again, is repeated after a failure, and not after a cancel', () => {
+test('a recovery ends if the machine responds again, is repeated after a failure, and not after a cancel', () => {
   const cluster = lost([withData('db', recovering)], { afterS: 31 });
   cluster.ends = ({ step }) => (step === 'prepare' ? undefined : 'done');
   cluster.wait(200);

@@ -68,7 +68,7 @@ function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<V
 function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, restore: Restore): string | undefined {
   if (desired === 'cancelled') return 'an operator cancelled it';
   if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0) return `node ${from} has returned, with newer data`;
-  return trigger === 'recover' && machineStateOf(context, from) === 'answers' ? `the machine of node ${from} answers again` : undefined;
+  return trigger === 'recover' && machineStateOf(context, from) === 'answers' ? `the machine of node ${from} responds again` : undefined;
 }
 
 function whyFailed({ context, move, others }: Step, restore: Restore, group: Group, orders: Entry<VolumeOrder>[]): string | undefined {

@@ -89,7 +89,7 @@ export function whyNotReverted(context: PlanContext, group: Group, to: string, o
   // A failed move leaves a part of a directory with the same mark.
   const diverged = context.nodes.get(to).entry?.record.conditions?.filter(({ type }) => type === 'copy_diverged') ?? [];
   const path = group.volumes.find((source) => source.startsWith('/') && !diverged.some(({ details }) => details?.['volume'] === source));
-  if (path !== undefined) return `${path} is a directory of the machine, whose outdated copy may be incomplete`;
+  if (path !== undefined) return `${path} is a bind mount, whose outdated copy may be incomplete`;
   if (!isLeftOn(group, to)) return `its last move has left no copy on node ${to}`;
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;

@@ -23,7 +23,7 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
   ['disk_full/no_space', { text: 'has a full disk', closes: true, empties: true }],
   // One write has failed, perhaps that of an image which is larger than the disk.
   ['disk_full', { text: 'has a full disk', closes: true, empties: false }],
-  ['isolation_off/filter_failed', { text: 'cannot load its packet filter', closes: false, empties: true }],
+  ['isolation_off/filter_failed', { text: 'cannot load its firewall rules', closes: false, empties: true }],
   ['sidecar_down', { text: 'cannot run its sidecar', closes: false, empties: false }],
   ['identity_lost', { text: 'has no valid identity', closes: false, empties: false }],
   ['certificate_failed', { text: 'gets no certificates', closes: false, empties: false }],
@@ -46,7 +46,7 @@ export function isUnfit(node: Reported): boolean {
   return node.conditions !== undefined && faultsOf(node).length > 0;
 }
 
-/** Checks whether the engine of a driver does not answer on a node. */
+/** Checks whether the engine of a driver does not respond on a node. */
 export function lacksEngine(node: Reported, driver: DriverName): boolean {
   return faultsOf(node, driver).some(({ condition }) => condition.type === 'engine_unreachable');
 }

@@ -1,4 +1,4 @@
-// A container on the machine's network listens at the ports of its service, on all addresses.
+// A container on the host network listens at the ports of its service, on all addresses.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { updateSettingsOf } from '#model/apps/defaults.ts';

@@ -8,7 +8,7 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 const since = timestamp(new ModelCluster().nowMs);
 const deadEngine: Partial<Node> = {
   conditions: [
-    { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'it does not answer', since },
+    { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'it does not respond', since },
   ],
 };
 
@@ -53,7 +53,7 @@ test('a node with an unresponsive engine gets no new instances, and those that n
   assert.equal(placesOf(alone), '');
   assert.match(
     JSON.stringify(alone.status('web')),
-    /none of 1 node fits: 1 does not take new instances \(a cannot use its engine: it does not answer\)","reason":"no_node"/,
+    /none of 1 node fits: 1 does not take new instances \(a cannot use its engine: it does not respond\)","reason":"no_node"/,
   );
   setNode(alone, 'a', { conditions: [] });
   pass(alone, 10);

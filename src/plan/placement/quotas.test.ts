@@ -55,7 +55,7 @@ test('a service without a limit does not start, and a broken quota starts nothin
 });
 
 for (const order of ['start-first', 'stop-first'] as const)
-  test(`a full stack is updated ${order}, also after its quota was lowered, and keeps its instances if the update needs more`, () => {
+  test(`a full stack is updated ${order}, even after its quota was lowered, and keeps its instances if the update needs more`, () => {
     const cluster = clusterWith(member('a', 3));
     cluster.put('quota', { ...quota, cpu_millicores: order === 'start-first' ? 100 : 300 }, 'shop');
     change(cluster, member('a', 3, { restart: 1, update: { order } }));

@@ -26,7 +26,7 @@ test('a record with 1 MB of files and 10,000 replicas starts nothing, says why, 
     {
       reason: 'size_exceeded',
       message:
-        'the service big is too large: the files, variables and commands of 10000 instances would take 9.3 GiB, and the limit is 32 MiB',
+        'the service big is too large: the files, environment variables and commands of 10000 instances would take 9.3 GiB, and the limit is 32 MiB',
       advice: 'run fewer instances, or move large files into the image or a volume',
     },
   ]);

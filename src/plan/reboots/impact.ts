@@ -13,7 +13,7 @@ export type RebootStep = RollingReboot['steps'][number];
 export interface Voter {
   hosts: string[];
   isHealthy: boolean;
-  /** Absent if it was not asked, or does not answer. */
+  /** Absent if it was not asked, or does not respond. */
   version?: string;
 }
 

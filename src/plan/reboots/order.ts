@@ -144,7 +144,7 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
 function consequencesOf({ ip, roles }: Node, { down, stops_store: stops }: RebootStep, isOwn: boolean): string[] {
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
-    roles?.includes(ingressRole) === true && `its routes do not answer at ${ip}`,
+    roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,
     stops && 'the store has no quorum: apps on other machines continue, but nothing can be changed or replaced',
     isOwn && 'this command ends, because it runs there. The controller continues; for the result: photoncloud-ctl node reboot --follow',
   ].filter((text) => text !== false);

@@ -107,7 +107,7 @@ test('a run that has stopped continues with its machines, but a later run reboot
 
 test('a lost agent, a policy and an unknown system refuse the run', () => {
   const cluster = clusterOf();
-  assert.throws(() => plan(cluster, 'a', { systems: new Map([['a', { unknown: 'no answer', next: '' }]]) }), { code: 'conflict' });
+  assert.throws(() => plan(cluster, 'a', { systems: new Map([['a', { unknown: 'no response', next: '' }]]) }), { code: 'conflict' });
   change(cluster, 'a', { policy: { reboot: false } });
   assert.throws(() => plan(cluster, 'a'), { code: 'policy_refused' });
   cluster.die('c');

@@ -59,7 +59,7 @@ export function variablesOf(secrets: readonly { use: SecretUse; value: Buffer }[
 function textOf({ name }: SecretUse, value: Buffer): string {
   const text = value.toString();
   if (!text.includes('\0') && Buffer.from(text).equals(value)) return text;
-  throw new PhotonError('process_failed', `the secret ${name} can't be a variable: its value is not text`, {
+  throw new PhotonError('process_failed', `the secret ${name} can't be an environment variable: its value is not text`, {
     next: 'Use it as a file, or set it again in base64',
   });
 }

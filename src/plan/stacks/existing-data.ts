@@ -1,6 +1,6 @@
 // Decides which data that already exists on the nodes the services of a stack get, and where they therefore run. Pure.
 // Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names. Nothing is guessed
-// if data is on several machines, or if a node gives no answer. Later deployments keep the result, and ask only about new mounts.
+// if data is on several machines, or if a node gives no response. Later deployments keep the result, and ask only about new mounts.
 import { nodeIdLabel } from '#model/placement/constraints.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';

@@ -120,7 +120,7 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   ];
 }
 
-/** Describes the commit of the latest deployment of a stack, also if a rollback or a change of variables has deployed it again. */
+/** Describes the commit of the latest deployment of a stack, even if a rollback or a change of variables has deployed it again. */
 export function describeDeployed({ deployments = [] }: Stack): string {
   const [latest] = deployments;
   if (!latest) return 'no commit is deployed yet';

@@ -22,7 +22,7 @@ export function gitFailure({ code, isLate, said }: EndedGit, server: GitUrl | un
   const lines = said.split(/[\r\n]+/).filter((line) => line !== '' && !line.startsWith('remote:'));
   const has = (pattern: RegExp): boolean => lines.some((line) => pattern.test(line));
   const telling = lines.find((line) => notReached.test(line)) ?? lines.find((line) => /^(fatal|error):/.test(line)) ?? lines.at(-1);
-  const why = isLate ? `timed out after ${gitLimits.ms / 60_000}m` : (telling?.replace(/^\w+: /, '').slice(0, 300) ?? 'no answer');
+  const why = isLate ? `timed out after ${gitLimits.ms / 60_000}m` : (telling?.replace(/^\w+: /, '').slice(0, 300) ?? 'no response');
   const what = server ? `could not fetch from ${server.url}` : 'could not read the commit';
   const error = (kind: PhotonError['code'], problem: string, next?: string) => new PhotonError(kind, `${what}: ${problem}`, { next });
   if (code === 127 || has(/ssh: not found/))

@@ -1,5 +1,5 @@
 // Decides where the relative paths of a stack are: beside its compose file on one machine, or in volumes that are filled from there.
-// Guarantees: pure. A recorded place stays, from whichever machine the stack is deployed, and for data also after the stack was deleted.
+// Guarantees: pure. A recorded place stays, from whichever machine the stack is deployed, and for data even after the stack was deleted.
 import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { driverOfRun } from '#model/core/drivers.ts';

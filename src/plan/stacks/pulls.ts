@@ -1,5 +1,5 @@
 // Decides which image of its tag a service of a stack runs after a deployment. Pure.
-// Guarantees: a service that keeps its image keeps it also if its other settings change. If the image stays, this adds no revision. No
+// Guarantees: a service that keeps its image keeps it even if its other settings change. If the image stays, this adds no revision. No
 // grant gets a digest that a deployer may have written.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';

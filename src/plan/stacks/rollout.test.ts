@@ -73,7 +73,7 @@ test('a first commit that has failed is observed again after a variable is set, 
   });
 });
 
-test("a user's stop, hotfix or deletion prevents a rollback, also after a pull; scaling and a half-written deployment do not", () => {
+test("a user's stop, hotfix or deletion prevents a rollback, even after a pull; scaling and a half-written deployment do not", () => {
   const web = { name: 'shop-web', ports: {}, run: { image: 'web:1' } } as Service;
   const fixed = { ...web, run: { image: 'web:2' } };
   const record = { stack: 'shop', revisions: revisionsAfter({ stack: 'shop' }, { type: 'commit' }, [{ record: web }]) };

@@ -48,7 +48,7 @@ export function mayReach(networks: readonly string[], service: Service, all: rea
   return networks.length > 0 && ([...networks, ...own].includes(hostNetwork) || own.some((name) => networks.includes(name)));
 }
 
-/** Checks whether another program's Traefik reaches a service, which needs a network of Docker. `isPartial`: a node has not answered. */
+/** Checks whether another program's Traefik reaches a service, which needs a network of Docker. `isPartial`: a node has not responded. */
 export function mayReachFromOutside(networks: readonly string[], isPartial: boolean, service: Service, all: readonly Service[]): boolean {
   const attached = all.flatMap(
     ({ name, run }) => ([service.name, service.run?.join?.service].includes(name) && run?.external_networks) || [],

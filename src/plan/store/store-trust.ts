@@ -11,7 +11,7 @@ import { nextStep } from '#model/explain/advice.ts';
 import type { distrustReasons } from '#model/store/reasons.ts';
 import { hasMark, type HistoryMark, latestMark } from './store-history.ts';
 
-/** What a program remembers of the store that it last trusted, also after a restart. */
+/** What a program remembers of the store that it last trusted, even after a restart. */
 export interface StoreMemory {
   uid?: string;
   epoch: number;

@@ -75,7 +75,7 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
         const left = { source, record, isDatabase: true };
         if (had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path)))
           return { ...left, undo: `mount it at ${had.join(' and ')} as before` };
-        return dataVariableOf(before) === dataVariableOf(after) ? [] : { ...left, undo: 'leave the variable PGDATA as it was' };
+        return dataVariableOf(before) === dataVariableOf(after) ? [] : { ...left, undo: 'leave the environment variable PGDATA as it was' };
       }),
     );
 }

@@ -61,7 +61,7 @@ test('services that are applied together share a volume on one node, whatever th
   }
 });
 
-test('a service that is added later starts beside the data, also if the other service was scaled to 0 or deleted', () => {
+test('a service that is added later starts beside the data, even if the other service was scaled to 0 or deleted', () => {
   for (const leave of [
     () => undefined,
     (cluster: ModelCluster) => apply(cluster, serviceWith('app', ['html'], { replicas: 0 })),
@@ -115,7 +115,7 @@ function unrelated(): ModelCluster {
   return cluster;
 }
 
-test('services that use one name on different nodes stay there, also after an update or when scaled to 0 and back', () => {
+test('services that use one name on different nodes stay there, even after an update or when scaled to 0 and back', () => {
   const cluster = unrelated();
   const before = ['app', 'db'].map((service) => nodesOf(cluster, service));
   cluster.settle();

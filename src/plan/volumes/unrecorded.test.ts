@@ -50,7 +50,7 @@ test('with one machine, nothing waits', () => {
   assert.deepEqual(nodesOf(cluster), ['a']);
 });
 
-test('a volume that an instance has created delays nothing, also after its release', () => {
+test('a volume that an instance has created delays nothing, even after its release', () => {
   const cluster = clusterOf('a', 'b');
   cluster.put('service', db);
   const [home = ''] = nodesOf(cluster);

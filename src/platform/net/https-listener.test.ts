@@ -8,7 +8,7 @@ import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openHttpsListener } from './https-listener.ts';
 
-test('a refused change of the protocol ends the connection, also if the client keeps its side open', async () => {
+test('a refused change of the protocol ends the connection, even if the client keeps its side open', async () => {
   const { privateKey, privateKeyPem: key } = generateKey();
   const { certPem: cert } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const { promise: answered, resolve } = Promise.withResolvers<ServerResponse>();

@@ -44,7 +44,7 @@ export interface HttpsListener {
   address: { host: string; port: number };
   /** The connection belongs to a known client from now on. */
   know(socket: Socket, client: string): void;
-  /** Also listens at the same port of this address, until the result is called. Rejects with `port_taken`, also if the machine lacks it. */
+  /** Also listens at the same port of this address, until the result is called. Rejects with `port_taken` if it is in use, or the machine lacks it. */
   listenAlso(host: string): Promise<() => void>;
   /** For new connections. */
   renew(context: SecureContextOptions): void;

@@ -10,7 +10,7 @@ export function readEngineVersion(socketPath: string): Promise<Answer & EngineVe
   return read(socketPath, '/version');
 }
 
-/** Reads a path with the newest version of the API that both sides support. Throws `engine_unreachable`, also if there is none. */
+/** Reads a path with the newest version of the API that both sides support. Throws `engine_unreachable` if that fails, or there is none. */
 export async function askEngine<T = Answer>(socketPath: string, path: string, engine?: EngineVersion): Promise<T> {
   return read(socketPath, `/v${negotiateApi(engine ?? (await readEngineVersion(socketPath)))}${path}`);
 }

@@ -1,4 +1,4 @@
-// Runs the tools of the machine's packet filter and its routes. All agents share the family `inet`, each with its own table.
+// Runs the tools of the machine's firewall and its routes. All agents share the family `inet`, each with its own table.
 // Guarantees: reads and changes only the named table, and the route of virtual addresses.
 import { PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
@@ -44,7 +44,7 @@ async function run(name: 'nft' | 'ip' | 'unshare', args: readonly string[], inpu
 
 function failure(tool: string, text: string): PhotonError {
   if (/not permitted/.test(text))
-    return new PhotonError('filter_failed', 'this user may not use the packet filter', { next: 'Run the program as root' });
+    return new PhotonError('filter_failed', 'this user may not use the firewall', { next: 'Run the program as root' });
   // The first line has the cause, the others quote the rules.
   return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, { next: nextStep('isolation_off') });
 }
@@ -59,7 +59,7 @@ export async function listTable(table: string): Promise<ListedTable | undefined>
 
 /**
  * Returns what `listTable` returns after this script, if no other program changes the table. The script runs in an empty network namespace.
- * @throws PhotonError `filter_failed`, also if this process may not create a namespace.
+ * @throws PhotonError `filter_failed`, for example if this process may not create a namespace.
  */
 export async function expectedTable(table: string, script: string): Promise<ListedTable> {
   // `nft --echo` would need no namespace, but nft 1.0.6 prints garbage for sets of concatenated intervals.
@@ -125,7 +125,7 @@ export async function replaceTable(table: string, script: string): Promise<boole
   return error === undefined;
 }
 
-/** Lets a user reach what sidecars reach. Without the table, or without a packet filter, nothing refuses that user. */
+/** Lets a user reach what sidecars reach. Without the table, or without a firewall, nothing refuses that user. */
 export async function trustUser(table: string, uid: number): Promise<void> {
   await run('nft', ['add', 'element', 'inet', table, trustedUsers, `{ ${uid} }`]).catch(() => undefined);
 }
@@ -168,7 +168,7 @@ export function watchTable(clock: Clock, table: string, onRemoval: () => void): 
   };
   const follow = async (): Promise<void> => {
     for (let ended: Backoff | undefined; ; ) {
-      // Ends at once if this user may not use the packet filter. Version 1.1 does not know the selector `destroy`.
+      // Ends at once if this user may not use the firewall. Version 1.1 does not know the selector `destroy`.
       await followTool('nft', ['monitor', 'tables'], signal, report);
       ended = afterFailure(crashBackoff, ended, clock.monotonic(), systemRandom.next());
       await clock.sleep(ended.retryAt - clock.monotonic(), signal);

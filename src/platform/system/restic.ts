@@ -229,11 +229,11 @@ export class Restic {
   #explain(verb: string, { code, lines }: Ended): PhotonError {
     const said = lines.join('\n');
     const [, holder, since] = /already locked.* by (PID \d+ on \S+).*\nlock was created at (\S+ \S+)/.exec(said) ?? [];
-    const wait = 'If that program has ended, its lock expires after 30 minutes; try again then';
+    const wait = 'If that program has exited, its lock expires after 30 minutes; try again then';
     if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait, RepositoryLocked);
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
     const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
-    const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic ended with ${code ?? 'a signal'}`);
+    const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic exited with ${code ?? 'a signal'}`);
     const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(said));
     return this.#failure(verb, withoutKeys(text, this.#keys), next, isUnfinished ? ResticUnfinished : PhotonError);
   }
@@ -299,7 +299,7 @@ export class Restic {
     const chunks: Buffer[] = [];
     let size = 0;
     const keep = (chunk: Buffer): unknown =>
-      (size += chunk.length) > mostOutputBytes ? giveUp('its answer is too large') : chunks.push(chunk);
+      (size += chunk.length) > mostOutputBytes ? giveUp('its response is too large') : chunks.push(chunk);
     for (const stream of [child.stdout, child.stderr]) {
       const splitter = new LineSplitter(0, false);
       const read = (chunk: Buffer): void => {

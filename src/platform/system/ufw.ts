@@ -14,7 +14,7 @@ fcntl.lockf(lock, fcntl.LOCK_EX)
 os.set_inheritable(lock, True)
 os.execvp('ufw', ['ufw', *sys.argv[1:]])`;
 
-/** Runs ufw and returns its output. Throws `process_failed`, also after a minute. */
+/** Runs ufw and returns its output. Throws `process_failed` if it fails, or takes a minute. */
 export async function runUfw(args: readonly string[]): Promise<string> {
   const signal = AbortSignal.timeout(callMs);
   try {

@@ -8,7 +8,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { watchTable } from './packet-filter.ts';
 
-test('only the removal of the own table is reported, once, also after a restart of the program that watches', async (context) => {
+test('only the removal of the own table is reported, once, even after a restart of the program that watches', async (context) => {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-nft-'));
   const path = process.env['PATH'];
   process.env['PATH'] = `${dir}:${path}`;

@@ -1,5 +1,5 @@
 // Runs the tools of the WireGuard mesh, and keeps its files.
-// Guarantees: the private key is in no argument list and no error. No peer is added before the packet filter has its rules.
+// Guarantees: the private key is in no argument list and no error. No peer is added before the firewall has its rules.
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';

@@ -47,7 +47,7 @@ export function startChainWitness(chain: AuditChain, options: AuditChainOptions)
   const after = (delayMs: number): void => {
     timer = clock.after(delayMs, () => {
       after(everyMs);
-      // If the store does not answer, the next run copies the ends.
+      // If the store does not respond, the next run copies the ends.
       copyEnds().catch(() => undefined);
     });
   };

@@ -117,7 +117,7 @@ export class StoreAccess {
     return (await this.#read([])).users.has(user);
   }
 
-  /** Takes all permissions from one client. Its open watches continue until its connection ends. */
+  /** Takes all permissions from one client. Its open watches continue until its connection closes. */
   async revoke(client: StoreClient): Promise<void> {
     await this.apply(stepsToRevoke(this.#clusterId, [client], await this.#read([])));
   }

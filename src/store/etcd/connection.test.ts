@@ -15,7 +15,7 @@ function open(context: TestContext) {
   const reports: string[] = [];
   const contact = {
     silentMs: 2000,
-    onSilence: (failure: PhotonError | undefined) => void reports.push(failure?.explain() ?? 'no answer yet'),
+    onSilence: (failure: PhotonError | undefined) => void reports.push(failure?.explain() ?? 'no response yet'),
     onAnswer: () => void reports.push('again'),
   };
   const connection = new EtcdConnection({ endpoints: ['http://127.0.0.1:1'], contact });
@@ -55,7 +55,7 @@ test('an unanswered call is reported once, with the cause, and so is the recover
   await advance(2000);
   answer.resolve();
   await hanging;
-  assert.deepEqual(reports.slice(1), ['again', 'no answer yet', 'again']);
+  assert.deepEqual(reports.slice(1), ['again', 'no response yet', 'again']);
 });
 
 test('if the store stays silent, a client with only a watch reports it', async (context) => {

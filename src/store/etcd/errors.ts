@@ -97,7 +97,7 @@ const rules: readonly Rule[] = [
   { kind: EtcdUserNotFoundError, code: 'store_denied', message: 'the user does not exist in etcd', next: accessAdvice },
   { kind: EtcdRoleNotFoundError, code: 'store_denied', message: 'the role does not exist in etcd', next: accessAdvice },
   { kind: GRPCUnauthenticatedError, code: 'store_denied', message: 'etcd refused the credentials', next: accessAdvice },
-  { kind: GRPCDeadlineExceededError, code: 'store_timeout', message: 'etcd did not answer in time' },
+  { kind: GRPCDeadlineExceededError, code: 'store_timeout', message: 'etcd did not respond in time' },
   {
     kind: GRPCNotImplementedError,
     code: 'unsupported',

@@ -150,7 +150,7 @@ describe('etcd through faults', { concurrency: 4 }, () => {
     });
   });
 
-  describe('a running etcd that does not answer', { concurrency: true }, () => {
+  describe('a running etcd that does not respond', { concurrency: true }, () => {
     /** The mirror must notice the silence, and be live again after it. */
     async function noticed(mirror: Mirror, direct: Store, stop: () => void, heal: () => Promise<void> | void): Promise<void> {
       await mirror.ready;

@@ -32,9 +32,9 @@ async function findMember(options: StoreOptions, ip: string): Promise<IMember | 
 export async function listMembers(options: StoreOptions): Promise<Member[]> {
   const listed = await readMembers(options).catch((thrown: unknown) => {
     if (asPhotonError(thrown).class !== 'retryable' || options.endpoints.length < 2) throw thrown;
-    throw new PhotonError('store_unreachable', 'no member of the store answers; one that has just started waits until most members run', {
+    throw new PhotonError('store_unreachable', 'no member of the store responds; one that has just started waits until most members run', {
       where: options.endpoints.map(hostOf).join(', '),
-      next: 'Start most of these machines. If they are lost for good, see docs/guides/disaster-recovery.md',
+      next: 'Start most of these machines. If they are lost permanently, see docs/guides/disaster-recovery.md',
       cause: thrown,
     });
   });

@@ -10,7 +10,7 @@ export type Handshake =
   | { answer: 'accepted'; server: X509Certificate | undefined; distrust: string | undefined }
   /** The server uses TLS, and refuses this client. */
   | { answer: 'refused' }
-  /** The server answers without TLS. */
+  /** The server responds without TLS. */
   | { answer: 'plain' }
   | { answer: 'none'; reason: string };
 
@@ -36,7 +36,7 @@ export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity
       socket.destroy();
       resolve(outcome);
     };
-    const cancelDeadline = systemClock.deadline(waitMs, () => settle({ answer: 'none', reason: `no answer within ${waitMs / 1000} s` }));
+    const cancelDeadline = systemClock.deadline(waitMs, () => settle({ answer: 'none', reason: `no response within ${waitMs / 1000} s` }));
     let secured = false;
     socket.once('secureConnect', () => {
       secured = true;

@@ -155,7 +155,7 @@ export class EtcdWatch {
     if (!this.#isCreated) this.#source.unreachable(new PhotonError('store_timeout', 'watch: timed out', { where: this.#source.endpoint }));
     if (this.#silent >= silentTicks) {
       this.#source.failed();
-      this.#end('lost', `no answer from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);
+      this.#end('lost', `no response from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);
     } else this.#stream?.write({ progress_request: {} });
   }
 

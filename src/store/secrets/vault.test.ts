@@ -16,7 +16,7 @@ const service = (version: string) => ({
   run: { image: 'web:1', secrets: [{ name: 'token', version }] },
 });
 
-test('a value is read back, and the store and the audit have only its ciphertext and version', async () => {
+test('a value is read back, and the store and the audit log have only its ciphertext and version', async () => {
   const context = opContext();
   const vault = vaultOf(context);
   const { version } = await vault.put(content('swordfish'), 'anna', true);

@@ -1,5 +1,5 @@
 // Reads and writes secrets in the store, for a controller (ADR 18).
-// Guarantees: no plaintext enters the store, the audit or an error. A change and its audit record are one transaction. A secret that a
+// Guarantees: no plaintext enters the store, the audit log or an error. A change and its audit record are one transaction. A secret that a
 // service or an instance uses is not deleted. A new version displaces none that a kept revision names.
 // Callers must: check who asks.
 import { createHmac, randomBytes } from 'node:crypto';
@@ -115,7 +115,7 @@ export class Vault {
     }
   }
 
-  /** Reads a version for a user, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
+  /** Reads a version for a user, by default the current one. The read is in the audit log before it is returned. Throws as `value`. */
   async read(id: SecretId, asked: string | undefined, actor: string): Promise<{ version: string; value: Buffer }> {
     const path = repositoryPathIn(id);
     const version = path === undefined ? (asked ?? (await this.current(id))) : 'derived';

@@ -133,7 +133,7 @@ class Link {
 
   async #wait(what: string, deadlineMs: number): Promise<never> {
     await this.clock.sleep(deadlineMs);
-    throw new PhotonError('store_timeout', `${what}: the simulated store did not answer ${this.name} in time`);
+    throw new PhotonError('store_timeout', `${what}: the simulated store did not respond ${this.name} in time`);
   }
 }
 
@@ -310,7 +310,7 @@ class MemoryWatch {
     if (this.#link.partition === 'none') {
       if (this.#stood) this.#deliver([], this.#next - 1);
       else this.poke();
-    } else if (this.#link.clock.monotonic() - this.#heardAt >= silenceMs) this.cut('no answer from the simulated store');
+    } else if (this.#link.clock.monotonic() - this.#heardAt >= silenceMs) this.cut('no response from the simulated store');
   }
 
   cut(message: string): void {

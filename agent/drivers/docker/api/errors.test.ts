@@ -89,7 +89,7 @@ test('after a failed pull, the next step fits the cause, and only a missing imag
   }
 });
 
-test('the problem of a pull names its kind and status, and quotes no answer', () => {
+test('the problem of a pull names its kind and status, and quotes no response', () => {
   for (const [words, expected] of [
     ['error parsing HTTP 400 response body: invalid character: "secret"', /refused \(status 400\)$/],
     ['unknown: secret', /^the registry refused$/],

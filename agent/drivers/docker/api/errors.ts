@@ -78,7 +78,7 @@ const meanings: readonly [RegExp, ErrorCode, string?][] = [
     'engine_failed',
     "The service's subnet on this node is full. Set a lower placement.max_per_node, or a lower docker.network_prefix in the agent's configuration, which applies to new networks",
   ],
-  [chainMissing, 'engine_failed', "Restart dockerd: another program removed Docker's rules from the packet filter"],
+  [chainMissing, 'engine_failed', "Restart dockerd: another program removed Docker's rules from the firewall"],
   [/error gathering device information/i, 'process_failed', 'Check the devices of the service: this node lacks one'],
   [
     /could not select device driver/i,
@@ -122,7 +122,7 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
   [/timeout|deadline exceeded/i, 'the connection to the registry timed out', reachRegistry],
   [
     /HTTP response to HTTPS client/i,
-    'the registry answers without TLS',
+    'the registry responds without TLS',
     'Give the registry a certificate, or add it to insecure-registries in /etc/docker/daemon.json and reload Docker',
   ],
   [

@@ -1,4 +1,4 @@
-// The seccomp profile of confined containers. Docker's own lets them open a vsock, which no network namespace or packet filter limits.
+// The seccomp profile of confined containers. Docker's own lets them open a vsock, which no network namespace or firewall limits.
 // Guarantees: it allows no call that a current Docker refuses, and only sockets that belong to the container's network.
 
 const words = (text: string): string[] => text.trim().split(/\s+/);

@@ -8,7 +8,7 @@ import { diskFiles } from '#platform/system/files.ts';
 const name = 'photoncloud-container';
 const loadedProfiles = '/sys/kernel/security/apparmor/profiles';
 const loadMs = 60_000;
-/** A shell of `debug` is stacked also if its app is not. */
+/** A shell of `debug` is stacked even if its app is not. */
 const ownLabels = [name, `crun//&${name}`];
 const managers = ['unconfined', 'crun', 'runc', 'podman'];
 

@@ -1,5 +1,5 @@
 // Podman's networks, with bridges that exist as long as the network does. Podman has one only while a container runs on it, but the
-// packet filter and the sidecar need it before the first start.
+// firewall and the sidecar need it before the first start.
 // Guarantees: no network of an agent is listed without its bridge. Changes only interfaces that are named after such a network, and
 // turns forwarding on, as Podman would.
 import { writeFile } from 'node:fs/promises';
@@ -80,7 +80,7 @@ function withBridges({ libpod }: Apis): Promise<Network[]> {
   });
 }
 
-/** Runs all commands, also after a failure: another process may do the same. */
+/** Runs all commands, even after a failure: another process may do the same. */
 const ip = (commands: readonly string[]) => runTool('ip', ['-force', '-batch', '-'], `${commands.join('\n')}\n`);
 
 async function addBridge(suffix: string, { name, subnets = [] }: Network): Promise<void> {
@@ -104,7 +104,7 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
 
 /**
  * Turns forwarding on; a current netavark does so only for a bridge that it creates itself. Without it, containers reach nothing outside
- * their machine, and a port that is published on loopback does not answer.
+ * their machine, and a port that is published on loopback does not respond.
  */
 async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
   const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };

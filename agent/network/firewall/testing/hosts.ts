@@ -48,7 +48,7 @@ export class Peer {
     return this.ask({ do: 'dial', to: { host, port, silentMs: patienceMs, ...how } });
   }
 
-  /** For a connection that may get no answer: dropped packets cause no event to wait for. */
+  /** For a connection that may get no response: dropped packets cause no event to wait for. */
   knock(host: string, port: number, how: Partial<Dial> = {}): Promise<unknown> {
     return this.dial(host, port, { silentMs: 700, ...how });
   }

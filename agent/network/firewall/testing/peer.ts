@@ -29,7 +29,7 @@ export type Request =
   | { do: 'noted' }
   | { do: 'probe'; pid: number; address: string }
   | { do: 'subscribe' }
-  /** Returns how often the packet filter reported a removal since the last request. */
+  /** Returns how often the firewall reported a removal since the last request. */
   | { do: 'removals' }
   | { do: 'write'; rules: FirewallRules; range?: string }
   | { do: 'remove'; range: string };
@@ -61,7 +61,7 @@ function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promis
   });
 }
 
-/** Connects, and returns the greeting; `refused`, or `silent` if there is no answer. */
+/** Connects, and returns the greeting; `refused`, or `silent` if there is no response. */
 function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = false): Promise<string> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => finish('silent'), silentMs);

@@ -70,7 +70,7 @@ export async function sessionOf(api: TestApi, caller: TestRequest): Promise<Cred
 
 /** Waits for an audit record with these fields. */
 export async function audited({ clusterId, store }: TestApi, fields: Partial<AuditRecord>): Promise<void> {
-  await waitFor(`the audit to have ${JSON.stringify(fields)}`, async () =>
+  await waitFor(`the audit log to have ${JSON.stringify(fields)}`, async () =>
     (await store.list(prefixOf(clusterId, 'audit-record'))).kvs.some(({ value }) =>
       Object.entries(fields).every(([name, one]) => (JSON.parse(value) as Record<string, unknown>)[name] === one),
     ),

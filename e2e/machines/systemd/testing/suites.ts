@@ -112,7 +112,7 @@ test('systemd limits a unit, and its kills for lack of memory are known after it
   assert.deepEqual([exitCode, oomKills], [137, 1], (await engine.output(id)).text);
 });
 
-test('a unit ends with its first process, also if a child hides and ignores signals', async (t) => {
+test('a unit ends with its first process, even if a child hides and ignores signals', async (t) => {
   const hidden = `setsid env -i HIDDEN=unit sh -c 'trap "" TERM; echo >/tmp/hidden; exec sleep 600' &`;
   const { dataDir, ended } = await start(t, `${hidden} until [ -e /tmp/hidden ]; do sleep 0.1; done; exit 7`);
   await ended();

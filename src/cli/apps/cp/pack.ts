@@ -28,7 +28,7 @@ async function add(archive: Pack, path: string, name: string, skip: UnpackOption
     if (name !== '') archive.entry({ ...header, type: 'directory' });
     for (const one of await readdir(path)) await add(archive, join(path, one), join(name, one), skip);
   } else if (stats.isSymbolicLink()) archive.entry({ ...header, type: 'symlink', linkname: await readlink(path) });
-  else if (!stats.isFile()) skip(path, 'it is no file, directory or link');
+  else if (!stats.isFile()) skip(path, 'it is not a file, directory or symlink');
   else if (stats.size >= tooLarge)
     throw new PhotonError('unsupported', `${path} has 8 GiB or more`, {
       next: 'Send it as an archive: tar -cf - FILE | photoncloud-ctl cp - SERVICE:DIRECTORY',

@@ -94,7 +94,7 @@ function firstLine(stream: Readable): Promise<string> {
       text = (text + more).slice(0, longestMessage);
       if (text.includes('\n')) done(text.slice(0, text.indexOf('\n')));
     });
-    stream.on('end', () => fail(new Error('the container did not answer')));
+    stream.on('end', () => fail(new Error('the container did not respond')));
   });
 }
 
@@ -136,7 +136,7 @@ function transfer(
       stdin.destroy();
       error = await local;
     }
-    if (code !== undefined && code !== 0) throw failed(message.trim().replaceAll('\n', '; ') || `tar ended with ${code}`);
+    if (code !== undefined && code !== 0) throw failed(message.trim().replaceAll('\n', '; ') || `tar exited with ${code}`);
     if (error ?? code === undefined) throw error ?? failed('the connection ended');
   });
 }

@@ -81,10 +81,10 @@ class Tree {
     const target = header.linkname ?? '';
     if (type === 'directory') return this.#addDirectory(path, header);
     if (type === 'link') return this.#addHardLink(path, this.#pathOf(target), name);
-    if (type !== 'symlink') return this.#options.skip(name, 'it is no file, directory or link');
+    if (type !== 'symlink') return this.#options.skip(name, 'it is not a file, directory or symlink');
     if (staysInside(target, partsOf(name).length - this.#root.parts.length - 1))
       return replace(path, (temporary) => symlink(target, temporary));
-    this.#options.skip(name, `it is a link to ${target}, outside of the copy${isFirst ? '; to copy that, add -L' : ''}`);
+    this.#options.skip(name, `it is a symlink to ${target}, outside of the copy${isFirst ? '; to copy that, add -L' : ''}`);
   }
 
   /** Sets the attributes of the directories. That comes last, because one may be read-only. */

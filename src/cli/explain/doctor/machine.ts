@@ -24,7 +24,7 @@ export interface MachineSettings {
   dataDir: string;
   /** The Docker socket; undefined if the agent does not use Docker. */
   socket: string | undefined;
-  /** The agent's table in the packet filter: its name, or undefined if it is off. Absent if the agent runs no sidecars. */
+  /** The agent's table in the firewall: its name, or undefined if it is off. Absent if the agent runs no sidecars. */
   filter?: { table: string | undefined };
 }
 

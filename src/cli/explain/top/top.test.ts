@@ -6,7 +6,7 @@ import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { floorTo, hourMs, minuteMs } from '#plan/explain/usage/history.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
 
-test('top --watch -o json prints one line every two seconds, which names the nodes that do not answer', async () => {
+test('top --watch -o json prints one line every two seconds, which names the nodes that do not respond', async () => {
   const stop = new AbortController();
   const agents = new MemoryAgents({ a: {} });
   const context = testContext({ openAgents: agents.openAgents, signal: stop.signal });

@@ -9,7 +9,7 @@ import { recordOfDocument } from '#ops/store/read.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
-/** Follows the instances of the destination while `use` runs. Throws `api_denied`, also if the person loses access meanwhile. */
+/** Follows the instances of the destination while `use` runs. Throws `api_denied` if the user has no access, or loses it meanwhile. */
 export async function withTunnels(
   context: Context,
   destination: TunnelDestination,

@@ -50,7 +50,7 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
       <Command text="psql -U postgres -l" />
       <p>To read a kept database:</p>
       <Command text={`psql -U postgres -d ${name}`} />
-      <p>To delete it for good:</p>
+      <p>To delete it permanently:</p>
       <Command text={`dropdb -U postgres ${name}`} />
     </>
   );

@@ -1,4 +1,4 @@
-// The apps of all catalogues, and the catalogues themselves.
+// The apps of all catalogs, and the catalogs themselves.
 import { useQuery } from '@tanstack/react-query';
 import { Link } from 'wouter';
 import { call } from '#dashboard/api/client.ts';
@@ -21,8 +21,8 @@ export default function FromCatalog() {
       <Loaded query={catalogs}>
         {(found) =>
           found.length === 0 ? (
-            <Empty title="No catalogue yet">
-              <p>A catalogue is a git repository with templates of apps. An operator can add one here.</p>
+            <Empty title="No catalog yet">
+              <p>A catalog is a git repository with templates of apps. An operator can add one here.</p>
             </Empty>
           ) : (
             <>
@@ -39,7 +39,7 @@ export default function FromCatalog() {
 function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
   const search = useQuery({
     queryKey: ['searchApps', catalogs.map(({ commit, name }) => [name, commit])],
-    // The warnings name the catalogues that could not be read.
+    // The warnings name the catalogs that could not be read.
     async queryFn({ signal }) {
       const events: StackEvent[] = [];
       return { apps: await call('searchApps', {}, { signal, onProgress: (event) => events.push(event) }), events };
@@ -62,7 +62,7 @@ function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
               columns={[
                 { title: 'App', cell: ({ catalog, name }) => <Link href={`/deploy?from=catalog&app=${catalog}/${name}`}>{name}</Link> },
                 { title: 'Description', cell: ({ description }) => <span className="muted">{description}</span> },
-                { title: 'Catalogue', kind: 'detail', cell: ({ catalog }) => catalog },
+                { title: 'Catalog', kind: 'detail', cell: ({ catalog }) => catalog },
               ]}
             />
           </>
@@ -74,13 +74,13 @@ function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
 
 function Catalogs({ catalogs }: { catalogs: readonly Catalog[] }) {
   return (
-    <Section title="Catalogues">
+    <Section title="Catalogs">
       <Table
-        label="catalogues"
+        label="catalogs"
         rows={catalogs}
         keyOf={({ name }) => name}
         columns={[
-          { title: 'Catalogue', cell: ({ name }) => <strong>{name}</strong> },
+          { title: 'Catalog', cell: ({ name }) => <strong>{name}</strong> },
           { title: 'Repository', kind: 'detail', cell: ({ url }) => <code className="muted">{url}</code> },
           { title: 'Licence', kind: 'detail', cell: ({ license = 'None found' }) => license },
           { title: 'Updated', kind: 'detail', cell: ({ updated_at: at }) => <Time at={at} /> },
@@ -97,7 +97,7 @@ function CatalogActions({ name }: { name: string }) {
     <>
       <Action
         label="Update"
-        title={`Update the catalogue ${name}`}
+        title={`Update the catalog ${name}`}
         operation="updateCatalog"
         input={{ name }}
         changes={[{ subject, action: 'update', notes: ['it gets its newest commit; no app changes'] }]}
@@ -107,7 +107,7 @@ function CatalogActions({ name }: { name: string }) {
       <Action
         label="Remove"
         look="danger"
-        title={`Remove the catalogue ${name}`}
+        title={`Remove the catalog ${name}`}
         operation="removeCatalog"
         input={{ name }}
         changes={[{ subject, action: 'delete', notes: ['its apps keep running'] }]}
@@ -122,8 +122,8 @@ function AddCatalog() {
   const [url, name] = [values.url.trim(), values.name.trim()];
   return (
     <Action
-      label="Add a catalogue"
-      title="Add a catalogue"
+      label="Add a catalog"
+      title="Add a catalog"
       operation="addCatalog"
       input={{ url, name: name || undefined }}
       isIncomplete={url === ''}

@@ -1,4 +1,4 @@
-// One app of a catalogue: what it runs, what it asks for, and its installation.
+// One app of a catalog: what it runs, what it asks for, and its installation.
 import { type ReactNode, useState } from 'react';
 import { useOwnStack } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
@@ -62,7 +62,7 @@ export default function Install({ template }: { template: string }) {
   );
   return (
     page || (
-      <Page title={name} parents={[{ label: 'Catalogue', href: '/deploy?from=catalog' }]} summary={shown.data?.app.description}>
+      <Page title={name} parents={[{ label: 'Catalog', href: '/deploy?from=catalog' }]} summary={shown.data?.app.description}>
         <Loaded query={shown}>
           {(found) => (
             <div className="columns">
@@ -105,7 +105,7 @@ function About({ shown }: { shown: Shown }) {
             'Published ports': lines(published),
             'Generated secrets': generated.length > 0 && generated.length,
             Links: lines(app.links),
-            Catalogue: catalog.url,
+            Catalog: catalog.url,
             'Licence of the template': lines([catalog.license ?? 'None found', ...(catalog.copyright ? [catalog.copyright] : [])]),
           }}
         />

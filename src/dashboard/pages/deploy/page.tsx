@@ -5,7 +5,7 @@ import { Page, Tabs } from '#dashboard/ui/layout.tsx';
 const sources = {
   file: ['From a file', 'Deploy a compose file as a stack, or apply manifests. You see the difference first.'],
   repository: ['From a repository', 'Deploy the compose file of a git repository, and then each new commit.'],
-  catalog: ['From a catalogue', 'Install an app from a template.'],
+  catalog: ['From a catalog', 'Install an app from a template.'],
 } as const;
 
 export function DeployPage({ from, actions, children }: { from: keyof typeof sources; actions: ReactNode; children: ReactNode }) {

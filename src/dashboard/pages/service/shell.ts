@@ -46,7 +46,7 @@ async function askWhyRefused(path: string): Promise<DebugEnd> {
   const answer = await requestApi(path).catch(() => undefined);
   const body = (await answer?.json().catch(() => undefined)) as { detail?: unknown; message?: unknown } | null | undefined;
   const why = body?.detail ?? body?.message;
-  return { message: `could not open a terminal: ${typeof why === 'string' ? why.slice(0, 500) : 'the controller does not answer'}` };
+  return { message: `could not open a terminal: ${typeof why === 'string' ? why.slice(0, 500) : 'the controller does not respond'}` };
 }
 
 /** Returns the function that ends the shell and removes the terminal. */
@@ -78,7 +78,7 @@ export function openShell(parent: HTMLElement, { instance, isInside }: Shell, on
   socket.addEventListener('open', () => {
     const request: DebugRequest = { terminal: { ...size(), type: 'xterm-256color' }, ...(isInside && { command: ['sh'], exec: {} }) };
     send(JSON.stringify(request));
-    end = { message: 'the connection to the terminal ended' };
+    end = { message: 'the connection to the terminal closed' };
     terminal.focus();
   });
   socket.addEventListener('message', ({ data }: MessageEvent<string | ArrayBuffer>) => {

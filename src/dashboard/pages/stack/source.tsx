@@ -211,7 +211,7 @@ function Template({ stack, template: { catalog, name, commit, hosts } }: { stack
           facts={{
             Template: <Link href={`/deploy?from=catalog&app=${catalog}/${encodeURIComponent(name)}`}>{`${catalog}/${name}`}</Link>,
             Commit: <code>{commit.slice(0, 12)}</code>,
-            Catalogue: newest && (newest === commit ? 'Has this commit' : <Status tone="busy">Has a newer commit</Status>),
+            Catalog: newest && (newest === commit ? 'Has this commit' : <Status tone="busy">Has a newer commit</Status>),
           }}
         />
       </div>

@@ -121,7 +121,13 @@ export function CreateToken({ isPersonal = false }) {
       title={isPersonal ? 'Create a personal token' : 'Create a token for a pipeline'}
       operation={isPersonal ? 'createPersonalToken' : 'createApiToken'}
       input={{ stacks, ttlMs: Number(days) * 86_400_000, ...(role !== '' && { role: role as Role }), ...(name !== '' && { name }) }}
-      changes={[{ subject: 'token', action: 'create', notes: [roles, isPersonal ? 'it ends with your user' : 'it stays if you leave'] }]}
+      changes={[
+        {
+          subject: 'token',
+          action: 'create',
+          notes: [roles, isPersonal ? 'it is revoked if your user is disabled' : 'it stays if you leave'],
+        },
+      ]}
       command={ctl('token', 'create', ...flags({ personal: isPersonal, role, stack: stacks, ttl: `${days}d`, name }))}
       onOpen={reset}
       showResult={({ token }) => <CopyField label="Token" hint="Copy the token now. It is shown only once." text={token} />}

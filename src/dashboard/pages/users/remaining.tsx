@@ -13,7 +13,7 @@ export function Remaining({ name, ...remaining }: { name: string } & ResultOf<'d
   return (
     <>
       {endedTokens.length > 0 && (
-        <Notice tone="warn" title={`The tokens that ${name} has created have ended`}>
+        <Notice tone="warn" title={`The tokens that ${name} has created are revoked`}>
           <p>{endedTokens.join(', ')}</p>
         </Notice>
       )}

@@ -66,7 +66,7 @@ function stateOf({ in_use: isUsed, mark }: Volume) {
 }
 
 function Delete({ volume: name, node_id: node, size_bytes: size }: Volume) {
-  const loss = `this deletes ${size === undefined ? 'its data' : units.memory_bytes(size)} on ${node} for good`;
+  const loss = `this deletes ${size === undefined ? 'its data' : units.memory_bytes(size)} on ${node} permanently`;
   return (
     <Action
       label="Delete"

@@ -36,7 +36,7 @@ test('after a redirect to HTTPS, the answer over HTTPS decides', async () => {
   assert.equal(findings.length, 1);
 });
 
-test('a node passes only if its Caddy answers, with the current routes', async () => {
+test('a node passes only if its Caddy responds, with the current routes', async () => {
   const working = ({ host }: RouteRequest): RouteAnswer => (host === '_doctor' ? unrouted : { status: 200 });
   assert.deepEqual((await diagnose([':8080'], working)).results, ['pass']);
   assert.deepEqual((await diagnose([':8080'], working, 1)).results, ['fail']);

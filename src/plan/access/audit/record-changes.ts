@@ -1,4 +1,4 @@
-// Describes the changed fields of a record for the audit. Pure.
+// Describes the changed fields of a record for the audit log. Pure.
 // Guarantees: the result contains no value of an environment variable, and has at most 60 kB.
 import type { AuditedChanges } from '#plan/core/cluster/actions.ts';
 

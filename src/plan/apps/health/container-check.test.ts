@@ -55,7 +55,7 @@ test("Docker's health decides whether an app is ready; the last failure is the r
   );
 });
 
-test('a ready app stays ready while Docker does not answer, and while it checks again after its restart', () => {
+test('a ready app stays ready while Docker does not respond, and while it checks again after its restart', () => {
   assert.deepEqual(
     after(healthy, 'engine away', starting, unhealthy).map((state) => state?.ready),
     [true, true, true, false],

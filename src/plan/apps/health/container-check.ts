@@ -1,5 +1,5 @@
 // Health checks that Docker runs in a container: the command of a service, or the HEALTHCHECK of its image. Pure.
-// Guarantees: Docker counts passes and failures, so the result survives restarts of the agent. While Docker does not answer, and after its
+// Guarantees: Docker counts passes and failures, so the result survives restarts of the agent. While Docker does not respond, and after its
 // restart beside running containers, the last result stays.
 import { healthOf } from '#model/apps/defaults.ts';
 import type { Assignment } from '#model/core/generated.ts';

@@ -1,6 +1,6 @@
 // `run.restart_policy`: decides whether an app that has exited stays ended. Pure.
 // Guarantees: only an exit that the agent has watched counts. A shutdown of the machine or of the engine also ends apps with code 0, and
-// these start again. An ended app stays ended, also after a reboot or the removal of its container.
+// these start again. An ended app stays ended, even after a reboot or the removal of its container.
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type InstanceMemory, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { runKey } from './readiness-and-crashes.ts';

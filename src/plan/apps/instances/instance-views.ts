@@ -26,7 +26,7 @@ export interface InstanceView {
   gone: boolean;
   /** Its node is failed, and its service no longer waits for the node. */
   failedWithNode: boolean;
-  /** It has ended, or its drain ended long ago, but the engine of its node does not answer and can't remove it. */
+  /** It has ended, or its drain ended long ago, but the engine of its node does not respond and can't remove it. */
   stranded: boolean;
   /** Until when its service waits for its failed node (wall clock, ms). */
   heldUntilMs: number | undefined;

@@ -73,7 +73,7 @@ test('a joiner that has ended for good runs again in new namespaces', () => {
 test('the agent joins no target of another stack, of the machine, with its own network files, or that is leaving', () => {
   const targets: [Assignment, RegExp][] = [
     [inStack('s-vpn', {}, { stack: 'other' }), /another stack/],
-    [inStack('s-vpn', { network: 'host' }), /the machine's network/],
+    [inStack('s-vpn', { network: 'host' }), /the host network/],
     [inStack('s-vpn', { pid: 'host' }), /the machine's processes/],
     [inStack('s-vpn', { volumes: [{ source: '/etc/localtime', target: '/etc/x/../hosts', read_only: true }] }), /its own \/etc\/hosts/],
     [inStack('s-vpn', {}, { desired: 'draining' }), /no running container/],

@@ -47,7 +47,7 @@ function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): U
   if (found.refusal?.code === 'grant_missing') return 'no grant covers it';
   if (run.join?.pid && other.pid === 'host') return "it is among the machine's processes; use pid host instead";
   if (!run.join?.network) return unit;
-  if (other.network === 'host') return "it is on the machine's network; use network host instead";
+  if (other.network === 'host') return 'it is on the host network; use network host instead';
   // Docker would mount its file writable, also a file of the machine.
   const file = networkFilesOf(other).find((path) => !networkFilesOf(run).includes(path));
   return file === undefined ? unit : `it mounts its own ${file}; mount one here too`;

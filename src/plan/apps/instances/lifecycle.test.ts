@@ -86,7 +86,7 @@ test('an instance is restarted while the store is unreachable, but not before th
   assert.deepEqual(due({ trustLevel: 'frozen' }), ['stop_unit']);
   assert.deepEqual(due({ trustLevel: 'waiting' }), []);
   assert.deepEqual(due({ assignments: [{ ...live, desired: 'draining' }] }), []);
-  assert.deepEqual(due({ engines: { docker: { known: false, reason: 'no answer' }, process: undefined } }), []);
+  assert.deepEqual(due({ engines: { docker: { known: false, reason: 'no response' }, process: undefined } }), []);
 });
 
 test('an instance that becomes ready during its stop is reported as restarting until the stop ends', () => {
@@ -104,7 +104,7 @@ test('an instance that becomes ready during its stop is reported as restarting u
 const cut = assignment('a', { ...none, stop_after_s: 60, drain_s: 20 });
 const storeOutage = (forS: number, triedForS = forS): Partial<NodeSnapshot> => ({
   trustLevel: 'frozen',
-  distrustReason: 'it does not answer',
+  distrustReason: 'it does not respond',
   storeOutage: { forMs: forS * 1000, triedForMs: triedForS * 1000 },
 });
 
@@ -233,7 +233,7 @@ test('every removal of a running app calls pre_stop: a deleted record, another r
   const ended = drainedNow(reported, { engines: { docker: { known: true, value: [unit('a', { state: 'exited' })] }, process: undefined } });
   assert.deepEqual(kinds(ended), ['remove_unit']);
   const restarted = look(probed({ ...live, pre_stop: { path: '/bye' } }, { sinceMs: 0 }, { monotonicMs: 70_000 }));
-  assert.deepEqual(kinds(restarted), ['stop_unit'], 'one that does not answer is not asked');
+  assert.deepEqual(kinds(restarted), ['stop_unit'], 'one that does not respond is not asked');
 });
 
 test('the removal of an instance whose record is deleted names its stack, for the archive of its output', () => {

@@ -254,7 +254,7 @@ function stepsTowardsUnit(at: Position): Steps {
     const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
     return { ...waits, actions };
   }
-  // Its service keeps a bridge, so that no rule takes it for an app on the machine's network.
+  // Its service keeps a bridge, so that no rule takes it for an app on the host network.
   const spec = unitSpecOf(snapshot, work, run.network === 'none' || run.join?.network ? undefined : network);
   actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
   const gate = startGate(at);
@@ -418,7 +418,7 @@ export function unitSpecOf(
       readOnlyRoot: run.sandbox.read_only_root,
       ...(run.sandbox.unconfined && { unconfined: run.sandbox.unconfined }),
     },
-    // On the machine's network, a container has the machine's name; on that of another container, the name of that one.
+    // On the host network, a container has the machine's name; on that of another container, the name of that one.
     ...(isContainer && {
       container: {
         ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(assignment) }),

@@ -34,7 +34,7 @@ export function duePostStart(snapshot: NodeSnapshot, work: LocalInstance): { uni
 export function postStartWait(snapshot: Results, { assignment, name, unit: observed }: LocalInstance): Reason | undefined {
   if (!assignment.run?.post_start?.length) return undefined;
   const unit = observed.known ? observed.value : undefined;
-  // While the engine does not answer, the last result stays.
+  // While the engine does not respond, the last result stays.
   const result = unit ? resultFor(snapshot, name, unit) : snapshot.postStarts?.get(name);
   if (!result) return reasonOf('post_start');
   return result.failure && reasonOf('post_start_failed', { problem: result.failure.problem, output: result.failure.output });

@@ -264,7 +264,7 @@ test('in a stack, a container without a check is ready although its main port st
     'ready',
   ]);
   assert.equal(planAgainInMs(after(29_999), localInstancesOf(after(29_999))), 1);
-  assert.equal(state(after(60_000, [80])), 'starting', 'it listens at its main port, and does not answer');
+  assert.equal(state(after(60_000, [80])), 'starting', 'it listens at its main port, and does not respond');
   for (const other of [{ mesh: { mode: 'none' } }, { health: { type: 'tcp' } }] as const)
     assert.equal(state(after(60_000, [22], { ...own, ...other })), 'starting');
   for (const [listening, publish, expected] of [
@@ -299,7 +299,7 @@ test('after its node was lost, an instance can be called until its probe has fai
   assert.deepEqual(verdict(at({}, probe({ ready: true })), lost), ['ready', undefined]);
 });
 
-test('only an app that was ready, and then did not answer in time, counts as slow', () => {
+test('only an app that was ready, and then did not respond in time, counts as slow', () => {
   for (const [view, slow] of [
     [{ timeoutMs: 2000, unreadySinceMs: 1 }, true],
     [{ timeoutMs: 2000 }, false],

@@ -177,7 +177,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   const hook = postStartWait(snapshot, work);
   if (hook) return hook.code === 'post_start' ? notReady(record, reasonFields(hook)) : unhealthy(hook);
   const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
-  // An image may have a check of its own, also if the app has no port.
+  // An image may have a check of its own, even if the app has no port.
   if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {
     if (!probe) return kept;
     if (!probe.ready) {

@@ -113,7 +113,7 @@ test('an undone image stays undone until the tag moves again', () => {
   assert.deepEqual(scene.images, ['three']);
 });
 
-test('a registry that does not answer is a condition until the next check succeeds', () => {
+test('a registry that does not respond is a condition until the next check succeeds', () => {
   const scene = new Scene();
   scene.after(hourS, 'down');
   assert.deepEqual([scene.images, scene.conditions], [['one'], ['update_skipped']]);

@@ -52,7 +52,7 @@ test('a global service follows nodes that join and labels that change, and keeps
   assert.deepEqual([nodesOf(cluster), blockedOf(cluster)], [[], ['no_matching_node']]);
 });
 
-test('in a drain it leaves after the other instances, also if it is not ready on another node, and returns after the drain', () => {
+test('in a drain it leaves after the other instances, even if it is not ready on another node, and returns after the drain', () => {
   const cluster = clusterWith();
   cluster.becomesReady = ({ node_id: id }) => id === 'a';
   cluster.put('service', serviceOf('web', { replicas: 1, placement: { constraints: ['name==a'] } }));

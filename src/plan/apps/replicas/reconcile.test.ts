@@ -48,7 +48,7 @@ function slowService(onNodes: readonly string[], fields: object = {}, change: ob
   for (const id of onNodes) cluster.addNode(id, { capacity: { memory_bytes: 1e9 } });
   cluster.put('service', serviceOf('web', { replicas: 2, ...fields }));
   cluster.settle();
-  const slow = reasonFields(reasonOf('probe_failed', { problem: 'no answer within 2000 ms', timeout_ms: 2000 }));
+  const slow = reasonFields(reasonOf('probe_failed', { problem: 'no response within 2000 ms', timeout_ms: 2000 }));
   const old = new Set(cluster.instances('web').map(({ instance_id: id }) => id));
   cluster.becomesReady = ({ instance_id: id }) => !old.has(id);
   for (const instance of cluster.instances('web')) cluster.put('instance', { ...instance, state: 'unhealthy', ...slow });
@@ -56,7 +56,7 @@ function slowService(onNodes: readonly string[], fields: object = {}, change: ob
   return cluster;
 }
 
-test('if health checks of all instances get no answer in time, a rollout still ends none before its successor is ready', () => {
+test('if health checks of all instances get no response in time, a rollout still ends none before its successor is ready', () => {
   const cluster = slowService(['a', 'b', 'c']);
   for (let round = 0; round < 20; round++) {
     for (const action of cluster.plan().actions) {

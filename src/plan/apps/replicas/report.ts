@@ -19,7 +19,7 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
   const ofSlots = blocked.filter(({ message }) => message !== managed.imageWait?.message);
   const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...ofSlots];
-  // Also if no instance is due, or the rollout has failed because of it.
+  // Even if no instance is due, or the rollout has failed because of it.
   const missing = secretWait(context, entry.record);
   if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
   for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });

@@ -215,7 +215,7 @@ function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boole
   if (!rival && !(managed.update.order === 'stop-first' && ending.some(exists))) return false;
   pass.waitsForEnd ??= rival ? 'both use the same data' : 'update.order is stop-first';
   if (rival?.stranded) {
-    const problem = `${rival.id} may still write to its volume: the engine of node ${rival.node.id} does not answer`;
+    const problem = `${rival.id} may still write to its volume: the engine of node ${rival.node.id} does not respond`;
     blocked.push({ slot, ...explain('engine_unreachable', { problem }) });
   }
   return true;
@@ -224,7 +224,7 @@ function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boole
 /** Checks whether an instance may use the data that its successor needs: the two must never run at the same time. */
 export function sharesData(managed: ManagedService, view: InstanceView): boolean {
   const { run } = managed.decision.target.spec;
-  // If the operator has released the data, an engine that does not answer delays nothing.
+  // If the operator has released the data, an engine that does not respond delays nothing.
   if (view.gone || view.failedWithNode || (view.stranded && !isBound(managed, view))) return false;
   // An instance without an assignment is assumed to use the same volumes.
   const own = view.assignment?.record.run ?? run;

@@ -81,7 +81,7 @@ test('without an answer the revision runs the tag; its record and an event say w
 });
 
 test('an image that is named by its digest starts whatever the registry answers', () => {
-  for (const answer of [{ problem: 'no answer' }, { refusal: 'no login', advice: undefined }, { digest: 'other' }])
+  for (const answer of [{ problem: 'no response' }, { refusal: 'no login', advice: undefined }, { digest: 'other' }])
     for (const name of ['app', 'app:1']) {
       const cluster = clusterWith(() => answer);
       cluster.put('service', serviceOf('web', { run: { image: `${name}@sha256:${'0'.repeat(64)}` } }));
@@ -90,7 +90,7 @@ test('an image that is named by its digest starts whatever the registry answers'
     }
 });
 
-test('image ids and processes need no answer', () => {
+test('image ids and processes need no response', () => {
   const cluster = clusterWith((image) => assert.fail(`asked for ${image}`));
   cluster.addNode('d', { images: [`sha256:${'0'.repeat(64)}`] });
   for (const [at, run] of [{ image: `sha256:${'0'.repeat(64)}` }, { driver: 'process' as const, command: ['/app'] }].entries()) {
@@ -171,7 +171,7 @@ test('while a revision needs a login, the previous one gets missing instances an
     assert.deepEqual([digests(cluster, name), cluster.status(name)?.rollout?.state], [[`${run.image}@digest`], 'complete']);
 });
 
-test("a stack's own login wins, and holds for no other stack, also if that names the digest", () => {
+test("a stack's own login wins, and holds for no other stack, even if that names the digest", () => {
   const cluster = clusterWith((image, login) => (login?.scope === 'shop' ? { digest: `${image}@digest` } : refusal));
   logIn(cluster, '_', '1');
   logIn(cluster, 'shop', '2');

@@ -1,6 +1,6 @@
 // Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
-// If the registry does not answer, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
+// If the registry does not respond, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
 // A grant's image wins over the pin of a deployment, and both win over the registry. With `run.build`, builds.ts adds to that image.
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';

@@ -42,7 +42,7 @@ export interface Recording {
   decision: RolloutDecision;
   /** The revision of its spec. With `update.follow`, it may request a later one. */
   base: string;
-  /** What the requested revision runs; undefined until the registry has answered. */
+  /** What the requested revision runs; undefined until the registry has responded. */
   image: RevisionImage | undefined;
 }
 

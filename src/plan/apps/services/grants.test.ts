@@ -133,7 +133,7 @@ describe('a service with host access', () => {
     assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, ['invalid_record']]);
   });
 
-  it('drains for at most 30 seconds without its grant, also if it was draining before', () => {
+  it('drains for at most 30 seconds without its grant, even if it was draining before', () => {
     const cluster = clusterWith({ ...web, replicas: 2, drain_s: 86_400 }, grantOf(web));
     cluster.asleep.add('a');
     change(cluster, { ...web, drain_s: 86_400 });

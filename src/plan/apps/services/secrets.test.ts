@@ -77,7 +77,7 @@ test('a deleted or invalid secret is reported for a settled service, which start
   assert.deepEqual([versionsOf(cluster), reasonsOf(cluster)], [[v1, v1], []]);
 });
 
-test('a service gets only the secrets of its own stack, also after it has changed its stack', () => {
+test('a service gets only the secrets of its own stack, even after it has changed its stack', () => {
   const of = (stack: string, version: string) => webOf({ version, on_change: 'none' }, { name: 'a-b-web', stack });
   const cluster = clusterWith(of('a', v1));
   assert.deepEqual([versionsOf(cluster, 'a-b-web'), reasonsOf(cluster, 'a-b-web')], [[], ['secret_missing']]);

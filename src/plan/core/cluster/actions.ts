@@ -75,7 +75,7 @@ export interface ClusterAction extends Action<ClusterActionKind> {
   guards: { key: string; modRevision: number }[];
   /** Run specs that must be written first, and exist when `writes` are. Other actions may have the same ones. */
   specs?: RecordWrite[];
-  /** Entries for the audit, written in the same transaction. */
+  /** Entries for the audit log, written in the same transaction. */
   acts?: readonly Act[];
 }
 

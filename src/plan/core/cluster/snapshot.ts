@@ -176,7 +176,7 @@ export interface ClusterMemory {
   readonly recall: LastKnown;
   /** What registries answered, by the keys of `ClusterPlan.images`. Absent if this program asks none. */
   readonly images?: ReadonlyMap<string, ImageAnswer>;
-  /** Node of `ClusterPlan.probes` → for how long its machine has not answered. A machine that is not listed is unknown. */
+  /** Node of `ClusterPlan.probes` → for how long its machine has not responded. A machine that is not listed is unknown. */
   readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
   /** The results of `ClusterPlan.prunes`. */
   readonly pruned?: ReadonlyMap<string, PruneResult>;

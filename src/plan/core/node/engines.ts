@@ -17,7 +17,7 @@ export function networkDriverOf(snapshot: Seen): DriverName | undefined {
   return enabledDrivers(snapshot).find((driver) => abilitiesOf({ driver }).hasOwnNetwork);
 }
 
-/** Returns the units of a driver; empty if it is disabled, or if its engine does not answer. */
+/** Returns the units of a driver; empty if it is disabled, or if its engine does not respond. */
 export function knownUnits({ engines }: Seen, driver: DriverName | undefined): readonly Unit[] {
   const engine = driver && engines[driver];
   return engine?.known ? engine.value : [];

@@ -48,7 +48,7 @@ export interface BridgeRule {
   onlyPorts?: readonly number[];
 }
 
-/** A service that calls by name from the machine's network. */
+/** A service that calls by name from the host network. */
 export interface NamedCaller {
   /** The service's virtual address, by which the sidecar knows it. */
   address: string;
@@ -63,7 +63,7 @@ export interface Cgroup {
   id: string;
 }
 
-/** The containers of one service on the machine's network. */
+/** The containers of one service on the host network. */
 export interface HostService {
   cgroup: Cgroup;
   /** Where its sidecar reaches the app. */

@@ -1,8 +1,8 @@
-// What the node planner knows of the packet filter and of virtual addresses. Plain data.
+// What the node planner knows of the firewall and of virtual addresses. Plain data.
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import type { Cgroup, FirewallRules, UidRange } from '#plan/core/node/firewall-rules.ts';
 
-/** The packet filter as the agent read it from the kernel. */
+/** The firewall as the agent read it from the kernel. */
 export interface FilterView {
   /** The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it. */
   table: 'absent' | 'changed' | 'current';
@@ -58,7 +58,7 @@ export interface PacketFilterSnapshot {
   lastNetworks?: readonly UnitNetwork[];
   /** Users of processes: `run.user` → uid. */
   users: ReadonlyMap<string, number>;
-  /** The cgroups of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
+  /** The cgroups of containers on the host network, by name; unknown if the firewall can't use them. Absent: none. */
   cgroups?: { known: true; value: ReadonlyMap<string, Cgroup> } | { known: false; reason: string };
   /** Virtual addresses by service, and by extra port of a service (`back:9443`). */
   addresses: ReadonlyMap<string, string>;

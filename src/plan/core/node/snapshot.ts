@@ -54,7 +54,7 @@ export interface ProbeState {
   upSinceMs: number;
   /** Why the last probe failed. */
   reason?: string;
-  /** Set if the app did not answer the last probe within this time. */
+  /** Set if the app did not respond to the last probe within this time. */
   timeoutMs?: number;
   /** When it became unready; absent if it is ready, or never was. */
   unreadySinceMs?: number;
@@ -165,7 +165,7 @@ export interface InstanceMemory {
   watch?: 'on' | 'undecided';
   /** How a task of a job ended. */
   taskEnd?: TaskEnd;
-  /** Open inbound connections, through the sidecar and in the kernel; absent if one of them does not answer. */
+  /** Open inbound connections, through the sidecar and in the kernel; absent if one of them does not respond. */
   inbound?: number;
   /** The ports at which a container of a stack listens now; absent if there are none. */
   listening?: readonly number[];
@@ -270,7 +270,7 @@ export interface CaddySnapshot {
   process: Observed<ProcessView>;
   /** Since when Caddy's routes differ from the desired ones, monotonic ms. */
   behindSinceMs?: number;
-  /** Since when the admin API of a required Caddy does not answer, monotonic ms. */
+  /** Since when the admin API of a required Caddy does not respond, monotonic ms. */
   pendingSinceMs?: number;
 }
 
@@ -342,7 +342,7 @@ export interface NodeSnapshot {
   policy: NodePolicy;
   /** Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are stopped. */
   ownPorts?: Pick<ReadonlyMap<number, string>, 'get' | 'has'>;
-  /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
+  /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the firewall. */
   portsInUse?: readonly NewPort[];
   /** The copies of volumes on which no app starts. */
   marks?: MarkViews;
@@ -359,12 +359,12 @@ export interface NodeSnapshot {
   untouched: ReadonlySet<string>;
   /** The units of each driver; undefined if it is disabled. */
   engines: Readonly<Partial<Record<DriverName, Observed<readonly Unit[]> | undefined>>>;
-  /** For engines that do not answer: the ids of the units that have a process on this machine, if the kernel shows that. */
+  /** For engines that do not respond: the ids of the units that have a process on this machine, if the kernel shows that. */
   alive?: Readonly<Partial<Record<DriverName, ReadonlySet<string>>>>;
   networks: Observed<readonly UnitNetwork[]>;
   /** DNS server and virtual addresses of services; absent while names do not work on this node. */
   names?: { dns: string; range: string };
-  /** Absent if the agent must leave the packet filter alone. */
+  /** Absent if the agent must leave the firewall alone. */
   packetFilter?: PacketFilterSnapshot;
   /**
    * User of each service's processes, for records that name none; a service without one can't start processes. Absent: they run as the

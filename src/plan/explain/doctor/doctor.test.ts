@@ -178,7 +178,7 @@ describe('doctor', () => {
       'revoked_certificates',
       'no_shares',
       'controllers_are_root',
-      'store_people',
+      'store_users',
       'data_dir',
       'waiting_connections',
       'live_restore',
@@ -392,7 +392,7 @@ describe('doctor', () => {
           Object.assign((facts.store.nodes as { value: Node[] }).value[0] ?? {}, { conditions: [condition] });
         },
         ['packet_filter', 'fail', /nft failed/, /^fix that cause/],
-        ['names', 'fail', /got no answer .*nft failed/, /^fix that cause/],
+        ['names', 'fail', /got no response .*nft failed/, /^fix that cause/],
       ],
       [
         'an nft that fails, and no report of the agent',
@@ -401,7 +401,7 @@ describe('doctor', () => {
           trial: { value: { ...packets, names: { resolves: false, calls: false } } },
         }),
         ['packet_filter', 'warn', /nft failed/, /^repair nft/],
-        ['names', 'fail', /got no answer .*nft failed/, /^repair nft/],
+        ['names', 'fail', /got no response .*nft failed/, /^repair nft/],
       ],
       ['data_dir in memory', machine({ volatile: { value: true } }), ['data_dir', 'warn', /data_dir is in memory/, /on a disk/]],
       [
@@ -429,13 +429,13 @@ describe('doctor', () => {
         ['loopback_ports', 'warn', /Docker 20\.10\.24.* layer-2/, /iptables/],
       ],
       [
-        'an older Docker behind the packet filter',
+        'an older Docker behind the firewall',
         machine({ dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } } }),
       ],
       [
         'rules that another program removed',
         machine({ isolation: { value: 'missing' } }),
-        ['packet_filter', 'warn', /the machine's users.*not in the packet filter/, /nftables/],
+        ['packet_filter', 'warn', /the machine's users.*not in the firewall/, /nftables/],
       ],
       [
         'the runc of Debian 12',

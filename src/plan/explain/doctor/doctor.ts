@@ -45,7 +45,7 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
 
 /** Replaces the checks for which a node has no rights. */
 const beyondNode = {
-  unknown: 'a node may not read other nodes, the records of certificates, or people',
+  unknown: 'a node may not read other nodes, the records of certificates, or users',
   next: 'nothing on this machine; to check those, run photoncloud-ctl doctor as an operator',
 };
 

@@ -95,7 +95,7 @@ export interface DirectoryFacts {
 /** Each fact is unknown if this user may not read it. */
 export interface StoreFacts {
   meta: Known<ClusterMeta | undefined>;
-  /** The format that the meta record names, also if this version can't read the rest of it. */
+  /** The format that the meta record names, even if this version can't read the rest of it. */
   format?: number | undefined;
   authorities: Known<CertificateAuthorities | undefined>;
   revoked: Known<readonly RevokedCertificate[]>;
@@ -173,9 +173,9 @@ export interface MachineFacts {
   migrates: Known<boolean | undefined>;
   /** Undefined if the agent does not use it. */
   dockerd: Known<DockerdFacts | undefined>;
-  /** Whether the agent's rules are in the packet filter; `off`: by its configuration. Undefined if it runs no sidecars. */
+  /** Whether the agent's rules are in the firewall; `off`: by its configuration. Undefined if it runs no sidecars. */
   isolation: Known<'on' | 'missing' | 'off' | undefined>;
-  /** Absent if the agent runs no containers behind its packet filter. */
+  /** Absent if the agent runs no containers behind its firewall. */
   trial?: Known<Trial>;
   /** The agent's systemd unit; undefined if systemd does not run the agent. */
   unit: Known<{ name: string; killMode: string } | undefined>;

@@ -16,7 +16,7 @@ export function fail(reason: Reason, about?: Partial<About>): Trouble {
   return { ...troubleOf(reason, about), result: 'fail' };
 }
 
-/** Returns the warning for a check whose facts could not be read; a failure if the store does not answer. */
+/** Returns the warning for a check whose facts could not be read; a failure if the store does not respond. */
 export function notChecked({ isOutage, next, unknown }: Unknown): Trouble {
   return { result: isOutage ? 'fail' : 'warn', message: `not checked: ${unknown}`, advice: next };
 }

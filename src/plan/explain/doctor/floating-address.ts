@@ -21,7 +21,7 @@ export function checkFloatingAddress({ floatingAnswer: answer, nowMs, store: { a
     problem ? troubleOf(problem) : answerTrouble(address, answer),
     ...waiting.map(({ node_id: node }) => troubleOf(reasonOf('floating_waiting', { address, node }), { node })),
   ];
-  return checkFindings(check, troubles, 1, `${describeFloating(state)}; Caddy answered there`);
+  return checkFindings(check, troubles, 1, `${describeFloating(state)}; Caddy responded there`);
 }
 
 function answerTrouble(address: string, answer: RouteAnswer | undefined) {

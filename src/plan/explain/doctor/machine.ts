@@ -41,7 +41,7 @@ function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Fi
     ...checkFindings('live_restore', restarts, count, 'containers keep running while dockerd restarts'),
     ...checkFindings('limits', limits, count, 'Docker enforces the resource limits of containers'),
     ...checkFindings('loopback_ports', reach, count, 'only this machine reaches ports of apps that are published on loopback'),
-    ...checkFindings('runc', runtime, count, 'runc has the fixes for links in the mounts of containers'),
+    ...checkFindings('runc', runtime, count, 'runc has the fixes for symlinks in the mounts of containers'),
   ];
 }
 

@@ -11,7 +11,7 @@ const mostPairs = mostPeers * (mostPeers + 1);
 const portStates = { open: '', timeout: 'timed out', refused: 'refused', unreachable: 'no route' };
 const mtuGaps = {
   no_tools: { unknown: 'could not run ping or ip', next: 'install ping of iputils, and iproute2' },
-  no_echo: { unknown: 'gets no answer to ping from', next: 'let the firewalls pass ICMP between the nodes' },
+  no_echo: { unknown: 'gets no response to ping from', next: 'let the firewalls pass ICMP between the nodes' },
   unsteady: { unknown: 'loses packets to', next: 'run the command again' },
 };
 

@@ -179,7 +179,7 @@ test('what could not be read is listed as not checked', () => {
   const cluster = redundant();
   const messagesOf = (...input: Parameters<typeof singlePointsOf>): string =>
     singlePointsOf(...input).reduce((all, one) => all + one.message, '');
-  assert.equal(messagesOf(cluster.snapshot(), { unknown: 'no answer', next: 'retry' }, []), 'not checked: no answer');
+  assert.equal(messagesOf(cluster.snapshot(), { unknown: 'no response', next: 'retry' }, []), 'not checked: no response');
   assert.match(messagesOf({ ...cluster.snapshot(), isPartial: true }, { value: three }, []), /^not checked: your roles/);
   assert.match(messagesOf({ ...cluster.snapshot(), storeFull: true }, { value: three }, []), /^not checked: the store is full/);
   cluster.putText(cluster.key('service', 'web'), '{');

@@ -89,10 +89,10 @@ function checkPeople(people: StoreFacts['people']): Finding[] {
   const all = isKnown(people) ? people.value : [];
   const list = all.map(({ user, role }) => `${user} (${role})`).join(', ');
   return checkFindings(
-    'store_people',
+    'store_users',
     troublesOf(people, () => []),
     all.length,
-    `people with access that this client may list: ${list}`,
+    `users with access that this client may list: ${list}`,
   );
 }
 

@@ -24,7 +24,7 @@ test('a rate is the average between two readings', () => {
   assert.deepEqual(loadsOf(before, after), { a: { cpu_millicores: 500, network_received_bytes_per_s: 200, memory_bytes: 8 } });
 });
 
-test('the rates of a new or restarted instance are unknown, not zero, and an instance that is gone has none', () => {
+test('the rates of a new or restarted instance are unknown, not zero, and a removed instance has none', () => {
   const before = sample(0, { restarted: reading({ cpuS: 1 }), gone: reading({ cpuS: 1 }) });
   const after = sample(2000, { restarted: reading({ cpuS: 2 }, 'second'), new: reading({ cpuS: 100, memoryBytes: 5 }) });
   assert.deepEqual(loadsOf(before, after), { restarted: {}, new: { memory_bytes: 5 } });

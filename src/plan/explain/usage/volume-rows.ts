@@ -19,7 +19,7 @@ export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' |
   in_use: boolean;
   /** `service/slot` of the volume records. */
   data_of: string[];
-  /** Whether the cluster has created it; absent if the agent has not answered. */
+  /** Whether the cluster has created it; absent if the agent has not responded. */
   is_own?: boolean;
   /** Why no schedule backs it up; absent if one does. */
   no_backups?: string;

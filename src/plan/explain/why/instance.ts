@@ -201,7 +201,7 @@ function blockCrashed(why: Why, record: ServiceInstance): boolean {
     { reason: crash.reason === 'crashed' ? 'exited' : crash.reason, message: `${crash.message}; ${times}`, since: crash.first_at },
     { advice: remedyFor(why, record, crash), about: aboutInstance(why, record) },
   );
-  if (state === 'ready') why.follow(`${id} counts as stable, unless it ends again`, timestamp(stableMs));
+  if (state === 'ready') why.follow(`${id} counts as stable, unless it exits again`, timestamp(stableMs));
   else if (code !== undefined) followAttempt(why, record, code, crash);
   return true;
 }

@@ -39,7 +39,7 @@ export function explainNode(why: Why, id: string): boolean {
       `node ${id}`,
       { reason: 'invalid_record', message: 'its liveness record is invalid: the state of its agent is unknown' },
       {
-        advice: `nothing while its agent runs: it repairs the record. For a machine that is gone for good: etcdctl del ${context.key('liveness', id)}`,
+        advice: `nothing while its agent runs: it repairs the record. For a machine that is lost permanently: etcdctl del ${context.key('liveness', id)}`,
       },
     );
   blockHealth(why, view);

@@ -92,7 +92,7 @@ export interface Why extends WhyInput {
   context: PlanContext;
   tables: ClusterTables;
   answer: Omit<Explanation, 'kind' | 'id'>;
-  /** Adds an obstacle. Its advice comes from the catalogue unless `advice` is given, and names the subjects in `about`. */
+  /** Adds an obstacle. Its advice comes from the catalog unless `advice` is given, and names the subjects in `about`. */
   block(subject: string, reason: ExplainedReason, more?: ObstacleOverrides): void;
   follow(action: string, when: string): void;
   /** The plan after this time, if nothing happens until then. */

@@ -45,7 +45,7 @@ function revertAdvice({ context, tables }: Why, service: string, { reason, slot 
   if (home === undefined || tables.liveness.has(home)) return undefined;
   const commands = nodesWithOldCopy(context, { service, slot }).map((node) => revertCommand(`${service}/${slot}`, node));
   if (commands.length === 0) return undefined;
-  return `make sure that the machine of ${home} is off, and return to an outdated copy, without the later writes: ${commands.slice(0, mostNodes).join('; or ')}`;
+  return `make sure that the machine of ${home} is off, and revert to an outdated copy, without the later writes: ${commands.slice(0, mostNodes).join('; or ')}`;
 }
 
 /** Adds the backup's age to a blocked entry's message. A status has only the backup's time: an age would change in each plan. */

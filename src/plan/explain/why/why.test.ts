@@ -754,7 +754,7 @@ test('a crashed app shows where its output is; undo is advised only if there is 
   assert.match(advice(), /, or run photoncloud-ctl rollout undo web$/);
 });
 
-test('an image that may not change its user gets the missing capabilities, also after its rollout failed', () => {
+test('an image that may not change its user gets the missing capabilities, even after its rollout failed', () => {
   const details = { output: 'setpriv: setresuid failed: Operation not permitted' };
   const remedy = 'add run.sandbox.cap_add [SETUID, SETGID, CHOWN]: this image changes its user';
   const { cluster, id } = ailing('exited', { run: { image: 'app:1', sandbox: { strict: true } } });
@@ -800,10 +800,10 @@ test('a missing certificate shows why controllers refuse it', () => {
     id: node,
     service: 'web',
     reason: 'certificate_failed',
-    message: 'https://c:8443 does not answer',
+    message: 'https://c:8443 does not respond',
   });
   const found = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
-  assert.match(found.message, /has no certificate for web yet: https:\/\/c:8443 does not answer/);
+  assert.match(found.message, /has no certificate for web yet: https:\/\/c:8443 does not respond/);
   assert.match(found.advice, /^start a controller with the CA directory/);
   cluster.put(
     'controller',

@@ -80,7 +80,7 @@ test('a node never takes one of its own addresses, even if another node has held
   assert.deepEqual([actionOf(snapshot), keepalivedProblem(snapshot)?.code], [undefined, 'floating_failed']);
 });
 
-test('a Caddy that would not answer at the address is a problem', () => {
+test('a Caddy that would not respond at the address is a problem', () => {
   for (const listen of [['10.0.0.1:80'], [':443', ':8080']]) {
     const snapshot = stateOf({}, {}, listen);
     assert.deepEqual([actionOf(snapshot), keepalivedProblem(snapshot)?.code], [undefined, 'floating_failed']);

@@ -17,7 +17,7 @@ import { secureAddress } from './https.ts';
 
 export const keepalivedKey = 'keepalived';
 
-/** VRRP needs an address also if a command moves the real one. This one reaches no network. */
+/** VRRP needs an address even if a command moves the real one. This one reaches no network. */
 const marker = { address: '127.0.0.112', device: 'lo' };
 
 /** Longer than the agent of a removed peer needs to stop its keepalived. */

@@ -31,7 +31,7 @@ test('a node that has only stated the address of the new first machine is not ta
   assert.equal(nodeToTakeOver([claiming, ...nodes], { hostname: 'new', ip: '10.0.0.1', machineId: 'm9' }, 'first')?.node_id, 'first');
 });
 
-test('a node that a new machine takes over has lost its data, also if another node has written the backup', () => {
+test('a node that a new machine takes over has lost its data, even if another node has written the backup', () => {
   assert.equal(lostNodeId(nodes[1], 'm9', 'first'), 'debian');
   assert.equal(lostNodeId(nodes[1], 'm2', 'first'), 'first');
   assert.equal(lostNodeId(undefined, 'm9', 'first'), 'first');

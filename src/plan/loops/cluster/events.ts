@@ -100,7 +100,7 @@ const rows: Record<ClusterActionKind, Row> = {
   certificate_delete: { none: 'bookkeeping: the certificate is no longer used' },
   range_write: { none: 'bookkeeping: in a WireGuard mesh, a node with containers outside a range has a condition' },
   peer_write: { none: 'bookkeeping: the record of the node has its key and its connections' },
-  peer_delete: { none: 'the deletion of the node is in the audit' },
+  peer_delete: { none: 'the deletion of the node is in the audit log' },
   address_write: { none: 'bookkeeping: a service without an address has a condition' },
   status_write: statusEvents,
   status_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('deleted'), action.reason),

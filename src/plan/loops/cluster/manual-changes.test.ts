@@ -198,7 +198,7 @@ function portsOf(cluster: ModelCluster, service: string): number[] {
     .filter((port) => port !== undefined);
 }
 
-test('the ports of a broken assignment stay reserved, also after a controller restart, until its repair', () => {
+test('the ports of a broken assignment stay reserved, even after a controller restart, until its repair', () => {
   for (const restarted of [false, true]) {
     const cluster = nodes('a');
     cluster.put('service', serviceOf('web', { upstreams: [{ service: 'db' }, { service: 'iam' }] }));

@@ -118,10 +118,10 @@ test('an agent that starts reports once what it adopted', () => {
 
 test('the loss and the return of the store are reported once each', () => {
   const first = reported(undefined, nodeState());
-  const frozen = reported(first.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not answer' }));
+  const frozen = reported(first.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not respond' }));
   assert.deepEqual(frozen.notes, ['node/n store_lost']);
-  assert.deepEqual(frozen.all[0]?.details, { problem: 'it does not answer' });
-  const still = reported(frozen.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not answer' }));
+  assert.deepEqual(frozen.all[0]?.details, { problem: 'it does not respond' });
+  const still = reported(frozen.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not respond' }));
   assert.deepEqual(still.notes, []);
   assert.deepEqual(reported(still.lastPass, nodeState()).notes, ['node/n store_back']);
 });

@@ -50,7 +50,7 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   start_unit: { done: ({ restart }) => explain(restart ? 'restarted' : 'started'), failed: 'instance' },
   pre_stop: { done: ({ target }) => explain('pre_stop', { path: target.path }), failed: 'instance' },
   stop_unit: { done: ({ signal }) => explain('stopped', { signal }), failed: 'instance' },
-  remove_unit: { done: 'the event of its record reports that it is gone', failed: 'instance' },
+  remove_unit: { done: 'the event of its record reports its deletion', failed: 'instance' },
   remove_image: {
     done: ({ names: [image = ''], sizeBytes }) => explain('image_removed', { image, megabytes: Math.ceil(sizeBytes / 1_000_000) }),
     failed: { none: 'the agent tries again later; a full disk is a condition of the node' },
@@ -69,7 +69,7 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   },
   write_mesh_config: { done: passing, failed: 'node' },
   remove_mesh_config: { done: inPlace, failed: 'node' },
-  reload_sidecar: { done: inPlace, failed: { none: 'a sidecar that does not answer is a condition of the node' } },
+  reload_sidecar: { done: inPlace, failed: { none: 'a sidecar that does not respond is a condition of the node' } },
   prune_certificates: { done: inPlace, failed: { none: 'the agent retries it; no operator waits for it' } },
   start_sidecar: {
     done: ({ process, restart }) => explain(restart ? 'sidecar_restarted' : 'sidecar_started', { process }),

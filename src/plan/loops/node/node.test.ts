@@ -457,7 +457,7 @@ const byName = (one: Assignment): string => `${one.service}/${one.instance_id}`;
 const arbitraryUnits = fc.uniqueArray(arbitraryUnit, { selector: (one) => one.id, maxLength: 6 });
 
 function engine(units: Unit[], known: boolean): Observed<readonly Unit[]> {
-  return known ? { known: true, value: units } : { known: false, reason: 'it does not answer' };
+  return known ? { known: true, value: units } : { known: false, reason: 'it does not respond' };
 }
 
 const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrary<boolean>) =>

@@ -145,11 +145,11 @@ test('a restarted agent finds the addresses of its containers, also of stopped o
   assert.deepEqual([addressOf(state, 'a'), addressOf(state, 'b')], ['10.210.0.9', '10.210.0.8']);
 });
 
-test('while the engine does not answer, an address stays; a restarted agent reads it from the configuration of the sidecar', () => {
+test('while the engine does not respond, an address stays; a restarted agent reads it from the configuration of the sidecar', () => {
   const before = stateOf([assignment('a')]);
   const { actions } = planNode(before);
   const written = actions.filter((action) => action.kind === 'write_mesh_config').reduce(applied, before);
-  const silent = { known: false, reason: 'it does not answer' } as const;
+  const silent = { known: false, reason: 'it does not respond' } as const;
   const down = { ...written, engines: { ...written.engines, docker: silent }, networks: silent };
   const address = addressOf(before, 'a');
   assert.equal(addressOf(later(down, 1000), 'a'), address);

@@ -45,7 +45,7 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
   return found;
 }
 
-/** Returns the address in the sidecar's configuration: all that an agent knows if it started while the engine does not answer. */
+/** Returns the address in the sidecar's configuration: all that an agent knows if it started while the engine does not respond. */
 function configuredAddress({ mesh }: Seen, { service, instance_id, app }: Assignment): string | undefined {
   if (!app) return undefined;
   const [address, port] = instanceIn(mesh.files.get(service), instance_id)?.app_addr.split(':') ?? [];
@@ -109,7 +109,7 @@ export function isPublished(
 export interface AppEndpoint {
   addr: string;
   port: number;
-  /** How a container is reached: at its own address, through the engine's proxy, or on the machine's network. */
+  /** How a container is reached: at its own address, through the engine's proxy, or on the host network. */
   container?: 'own' | 'published' | 'host';
 }
 

@@ -72,7 +72,7 @@ export function controlAddress(snapshot: NodeSnapshot, service: string): string 
 
 /** Finds a port that the service has chosen on the machine, although a daemon of the cluster needs it. */
 export function portNeededByCluster({ ownPorts }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
-  // On the machine's network, a grant covers the app's own ports.
+  // On the host network, a grant covers the app's own ports.
   const isPublished = assignment.managed && assignment.run?.network !== 'host';
   // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
   const { upstreams = [] } = assignment.mesh;

@@ -19,7 +19,7 @@ export function rangeOf({ isNodeDeleted, range, view }: PacketFilterSnapshot): s
   return view.known && view.value.conflict === undefined && !isNodeDeleted ? range : undefined;
 }
 
-/** Returns the bridges: while the engine does not answer, its last ones. Undefined if only the table of a previous agent knows them. */
+/** Returns the bridges: while the engine does not respond, its last ones. Undefined if only the table of a previous agent knows them. */
 export function networksOf({ networks, packetFilter }: NodeSnapshot): readonly UnitNetwork[] | undefined {
   return networks.known ? networks.value : packetFilter?.lastNetworks;
 }
@@ -55,7 +55,7 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
 
 /** Returns the rule for a row of the port table; undefined if the port gets none. */
 function portRuleOf({ access, address, owner, port, state }: NodePort, caddyPort: number | undefined): PortRule | undefined {
-  // The rules for containers on the machine's network go by their cgroup: see `hostServicesOf`.
+  // The rules for containers on the host network go by their cgroup: see `hostServicesOf`.
   if (state === 'refused' || access === 'shared' || owner.program === 'host_container') return undefined;
   const listener = owner.program === 'sidecar' ? 'sidecar' : 'app';
   const isPrivate = access === 'private';

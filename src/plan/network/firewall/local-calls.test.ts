@@ -154,7 +154,7 @@ test('test packets go from a running caller, take turns, and continue while call
   assert.deepEqual(localCallsProblem(apart)?.details, { nodes: ['other'] });
 });
 
-test("Docker's chains are neither changed nor restored if its backend is nftables, or while it does not answer", () => {
+test("Docker's chains are neither changed nor restored if its backend is nftables, or while it does not respond", () => {
   const kinds = (snapshot: NodeSnapshot) => planFilter(snapshot).actions.filter(({ key }) => key === 'local-calls').length;
   for (const stale of [{ forwarding: 'closed' }, { isDockerFlushed: true }] as const) {
     const value = withoutDockerChains({ table: 'absent', isLocal: false, ...stale });

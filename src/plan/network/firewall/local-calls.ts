@@ -1,6 +1,6 @@
 // Plans which calls between containers stay in the kernel, on this node and over WireGuard, and which open ones end. Pure.
 // Guarantees: if anything about a target is unknown, new calls to its name go to the sidecar. An open call continues while the policies
-// allow it, also if its target drains or gets instances elsewhere. No call reaches a port for HTTP or gRPC past the sidecars.
+// allow it, even if its target drains or gets instances elsewhere. No call reaches a port for HTTP or gRPC past the sidecars.
 import { calledName } from '#model/core/address.ts';
 import { driversThat } from '#model/core/drivers.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';

@@ -33,7 +33,7 @@ const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localI
 const range = '10.211.0.0/16';
 const bridge = 'br-0123456789ab';
 
-/** A node with the service `web` in containers, and a packet filter. `view`: what differs from an empty filter. */
+/** A node with the service `web` in containers, and a firewall. `view`: what differs from an empty filter. */
 function node(
   view: Partial<FilterView> = {},
   filter: Partial<PacketFilterSnapshot> = {},
@@ -179,7 +179,7 @@ test('the sidecars reach all apps as their own user, which identifies no service
   assert.doesNotMatch(rules, /skuid map/);
 });
 
-test('the port of a process is private; its control port too, also if the service shares its user', () => {
+test('the port of a process is private; its control port too, even if the service shares its user', () => {
   const ports = (one: Assignment): string =>
     /set private_ports \{.*\}/.exec(rulesIn(node({}, {}, { assignments: [one] })) ?? '')?.[0] ?? '';
   const tool = process('tool-0', 'tool', 'app');
@@ -477,7 +477,7 @@ test('names are in the hosts file only while the operator wants them there, and 
   assert.equal(after(own, false), own);
 });
 
-test("a container on the machine's network gets no bridge, and starts only after the rules have its cgroup", () => {
+test('a container on the host network gets no bridge, and starts only after the rules have its cgroup', () => {
   const name = cgroupNameOf(tableOf(node().clusterId, node().nodeId), 'web');
   const withId = (id: string): Partial<PacketFilterSnapshot> => ({
     cgroups: { known: true, value: new Map([[name, { path: name, id }]]) },

@@ -77,7 +77,7 @@ export function arePortsPending(snapshot: NodeSnapshot, service: string): boolea
     .some((port) => port.access === 'private' && port.state !== 'refused' && !known.has(addressOf(port)));
 }
 
-/** Checks whether a container on the machine's network must not start yet, because no rule has its cgroup: it would count as its user. */
+/** Checks whether a container on the host network must not start yet, because no rule has its cgroup: it would count as its user. */
 export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: NodeSnapshot, { run, service }: Assignment): boolean {
   if (run?.network !== 'host' || !packetFilter?.view.known || !packetFilter.cgroups?.known || waits.has(packetFilterKey)) return false;
   const own = packetFilter.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
@@ -85,7 +85,7 @@ export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: 
 }
 
 /**
- * Checks whether a new container must not start yet, because the sidecar of its service does not answer DNS queries. If that sidecar fails,
+ * Checks whether a new container must not start yet, because the sidecar of its service does not respond DNS queries. If that sidecar fails,
  * the node has a condition, and the container starts without names.
  */
 export function isSidecarPending(snapshot: NodeSnapshot, service: string): boolean {

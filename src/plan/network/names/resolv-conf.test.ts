@@ -62,7 +62,7 @@ function specOf(given: Given, run: Run = {}): UnitSpec | undefined {
 
 const current = resolvConfOf('10.211.0.1', 'search corp.example\n');
 
-test("if the file leads to Docker's server, the servers of the machine follow it, for containers on the machine's network", () => {
+test("if the file leads to Docker's server, the servers of the machine follow it, for containers on the host network", () => {
   assert.match(resolvConfOf('127.0.0.11', 'nameserver 10.0.0.2\n'), /^nameserver 127.0.0.11\nnameserver 10.0.0.2\n/);
 });
 
@@ -86,7 +86,7 @@ test('while the store is not trusted, or the file of the machine is unreadable, 
   assert.equal(written({ machine: undefined }), resolvConfOf('10.211.0.1', ''));
 });
 
-test('after a change of service_range, the file changes once the packet filter leads the new address to the sidecar', () => {
+test('after a change of service_range, the file changes once the firewall leads the new address to the sidecar', () => {
   const text = resolvConfOf('10.99.0.1', 'search corp.example\n');
   assert.equal(written({ text, view: { written: { rules: noRules, range: '10.99.0.0/16' } } }), undefined);
   assert.equal(written({ text }), current);

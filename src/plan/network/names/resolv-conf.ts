@@ -33,7 +33,7 @@ function serverOf({ names, packetFilter }: Seen): string | undefined {
   if (!packetFilter) return undefined;
   const { resolvConf, view } = packetFilter;
   const isNew = resolvConf.text === undefined;
-  // Running containers change to another address only after the packet filter.
+  // Running containers change to another address only after the firewall.
   if (names) return isNew || (view.known && view.value.written?.range === names.range) ? names.dns : undefined;
   return isNew || mayHaveNames(packetFilter) ? undefined : dockerDns;
 }
@@ -44,7 +44,7 @@ export function resolvConfOf(server: string, machine: string): string {
   const options = linesOf('options', machine).at(-1) ?? [];
   // Otherwise the name of a service would first be looked up in the search domains.
   if (!options.some((option) => /^ndots:\d+$/.test(option))) options.push('ndots:0');
-  // A container on the machine's network has no server of Docker, and asks those of the machine.
+  // A container on the host network has no server of Docker, and asks those of the machine.
   const servers = [server, ...(server === dockerDns ? linesOf('nameserver', machine).flat() : [])];
   const lines = [
     ...servers.map((one) => `nameserver ${one}`),

@@ -1,4 +1,4 @@
-// Renders the rules for containers on the machine's network. Pure.
+// Renders the rules for containers on the host network. Pure.
 // Guarantees: such a container is known by the cgroup of its service, never by its user: it may run as root, and change to any user. It
 // gets neither the trust in root nor the identity of a process. Raw sockets pass all of these rules.
 import type { Cgroup, HostService } from '#plan/core/node/firewall-rules.ts';

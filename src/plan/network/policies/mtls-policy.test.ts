@@ -168,7 +168,7 @@ describe('dialOf', () => {
       assert.ok('refused' in dialOf(resolved('strict', required), { meshMode: 'none', hasMeshPort: false }));
     }
   });
-  it('uses the mesh port of an instance that has one, also after its service has left the mesh', () => {
+  it('uses the mesh port of an instance that has one, even after its service has left the mesh', () => {
     assert.deepEqual(dialOf(resolved('disabled', false), { meshMode: 'none', hasMeshPort: true }), { transport: 'plain', at: 'mesh' });
     assert.deepEqual(dialOf(resolved('strict', true), { meshMode: 'none', hasMeshPort: true }), { transport: 'mtls', at: 'mesh' });
   });

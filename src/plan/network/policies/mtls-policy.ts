@@ -133,7 +133,7 @@ export type Dial = { transport: Transport; at: 'mesh' | 'app' } | { refused: str
 
 /** Applies a resolution to one endpoint. Uses plaintext to a target outside the mesh, unless the policy is strict. */
 export function dialOf(resolution: Resolution, endpoint: { meshMode: 'agent' | 'none'; hasMeshPort: boolean }): Dial {
-  // Also after a change to mesh_mode none: the app still listens on loopback, and another program may have its port at the node's address.
+  // Even after a change to mesh_mode none: the app still listens on loopback, and another program may have its port at the node's address.
   if (endpoint.hasMeshPort) return { transport: resolution.speaks, at: 'mesh' };
   const because = endpoint.meshMode === 'none' ? 'the target has mesh_mode none' : 'the instance has no mesh_port';
   const strict = resolution.mode === 'strict';

@@ -99,14 +99,14 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
     return (file && !file.config) || configured.includes(hostPort(address, port)) ? 'claimed' : 'new';
   };
   const accessOf = (port: number): NodePort['access'] => {
-    // The `upstreams` of a container are ports of the machine if it has no bridge, or is on the machine's network.
+    // The `upstreams` of a container are ports of the machine if it has no bridge, or is on the host network.
     const lacksBridge = abilities?.hasOwnNetwork && !networkOf(snapshot, service);
     const taken = run?.network === 'host' && stateOf(port) === 'claimed' ? snapshot.mesh.served.get(service)?.taken : undefined;
     if (binds.includes(port) && (lacksBridge || taken?.includes(hostPort(address, port)))) return 'shared';
     // On a bridge, the rules for its gateway decide who connects.
     return abilities?.hasOwnNetwork ? 'public' : 'private';
   };
-  // A container on the machine's network is known by its cgroup, and has no user.
+  // A container on the host network is known by its cgroup, and has no user.
   const uid = service === reservedService ? snapshot.packetFilter?.caddy.uid : uidOf(snapshot, assignment);
   const owner = { program: 'sidecar', assignment, uid, isUserUnknown: !abilities && service !== reservedService } as const;
   const ports = control === undefined ? binds : [portOf(control), ...binds];

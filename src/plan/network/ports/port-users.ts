@@ -6,7 +6,7 @@ import { processUserOf } from '#plan/grants/process-users.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
 
-/** Returns the units of an instance that have started once; none while its engine does not answer. */
+/** Returns the units of an instance that have started once; none while its engine does not respond. */
 export function startedUnitsOf(snapshot: NodeSnapshot, assignment: Assignment): Unit[] {
   const { instance_id: id, service } = assignment;
   return knownUnits(snapshot, driverOf(assignment)).filter(

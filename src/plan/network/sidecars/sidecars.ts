@@ -75,7 +75,7 @@ function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: Uni
   if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
   const protocols = [protocol, ...extra.map((one) => one.protocol)];
-  // With subsets, the ports stay open until the app has ended: it may be the only primary, and its peers take over from it.
+  // With subsets, the ports stay open until the app has exited: it may be the only primary, and its peers take over from it.
   const draining = isEnding(work) && !subsets;
   const until = protocols.includes('tcp') && !subsets ? drainEndsAt(work) : undefined;
   const { addr } = mesh.bind;
@@ -131,7 +131,7 @@ function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly
   const inUse = addressesInUse(snapshot, meshKey(service));
   const upstream = upstreamTables(list, address, inUse);
   const stream = streamTables(snapshot, service);
-  // While the engine does not answer, the container may run: it must not lose its entry.
+  // While the engine does not respond, the container may run: it must not lose its entry.
   if (list.some((work) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
   const called = list.map((work) => work.assignment).filter(listens);

@@ -49,7 +49,7 @@ export function assignAddress(range: string, { unreadable, valid }: Peers, peer:
     if (!taken.has(number)) return { record: { address: addressOfNumber(number), ...peer }, expect: 0 };
   }
   throw new PhotonError('invalid_argument', `the WireGuard range ${range} has no free address`, {
-    next: 'Delete a node or a device that is gone: photoncloud-ctl peer list',
+    next: 'Delete a node or a device that no longer exists: photoncloud-ctl peer list',
   });
 }
 

@@ -84,7 +84,7 @@ export const otherMembers = (state: WireguardState): Peer[] => otherPeersOf(stat
 export function cutOffFrom(members: readonly Peer[]): { message: string; advice: string } {
   const places = members.map(({ address, endpoint }) => endpointAt(endpoint ?? address)).join(', ');
   return {
-    message: `this machine reaches no store, as WireGuard gets no answer from ${places}`,
+    message: `this machine reaches no store, as WireGuard gets no response from ${places}`,
     advice: `open or forward UDP port ${wireguardPort} to that machine, and check that it runs; see docs/guides/sites.md#if-a-node-does-not-connect`,
   };
 }

@@ -71,7 +71,7 @@ export class ModelCluster {
   /** Exit code with which a task ends; undefined if it continues to run. */
   endsWith: (instance: ServiceInstance) => number | undefined = () => 0;
 
-  /** What registries answer; without it, nothing asks them. No answer: the question is still open. */
+  /** What registries answer; without it, nothing asks them. No response: the question is still open. */
   registry: ((image: string, login?: SecretId) => ImageAnswer | undefined) | undefined;
   readonly #images = new Map<string, ImageAnswer>();
 

@@ -6324,7 +6324,7 @@ export interface ServiceRevision {
      */
     base: string;
     /**
-     * The service has data, so the controller never returns to an older image by itself.
+     * The service has data, so the controller never rolls back to an older image by itself.
      */
     has_data?: boolean;
     /**

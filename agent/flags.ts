@@ -19,6 +19,8 @@ export interface Flags {
   join?: JoinOptions & { start: boolean };
   /** Only for `wireguard`. */
   wireguard?: boolean;
+  /** Only for `update-os`. */
+  updateOs?: boolean;
   /** Only for `clean`. */
   clean?: { volumes: boolean };
 }
@@ -48,6 +50,7 @@ const next = 'See --help';
 export async function readFlags(args: readonly string[]): Promise<Flags | undefined> {
   if (args[0] === 'join') return readJoin(args.slice(1));
   if (args[0] === 'wireguard') return { config: defaultConfigFile, wireguard: true };
+  if (args[0] === 'update-os') return { config: args[1] ?? defaultConfigFile, updateOs: true };
   if (args[0] === 'clean') return { config: defaultConfigFile, clean: { volumes: args[1] === '--volumes' } };
   const agent = command('photoncloud-agent', 'run the PhotonCloud agent of this node')
     .version(version)

@@ -59,6 +59,7 @@ import { joinCluster } from './join/join.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
 import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
 import { rebootMachine } from '#agent/reboots/reboots.ts';
+import { openOsUpdater, runUpdateStep } from '#agent/reboots/updater.ts';
 import { openHandlers } from './order-handlers.ts';
 import { openPolicy } from '#agent/core/policy.ts';
 import { createPacketFilter } from '#agent/network/firewall/nft.ts';
@@ -109,8 +110,8 @@ interface MainInterfaces extends LoopInterfaces {
   usage: UsageMeter;
 }
 
-/** What needs no configuration. */
-const ofMachine = { reboot: rebootMachine, localNetwork, floatingNetwork };
+/** What acts on the machine as a whole. */
+const ofMachine = (config: AgentConfig) => ({ reboot: rebootMachine, osUpdater: openOsUpdater(config), localNetwork, floatingNetwork });
 
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
   const watchdog = createWatchdog(systemClock, log);
@@ -165,7 +166,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),
     processes: starter,
     prober: createProber(),
-    ...ofMachine,
+    ...ofMachine(config),
     wireguard: new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }),
     ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers, askLogin: (request) => askLogin(asking, request) }),
@@ -378,6 +379,7 @@ async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   const stopped = whenAborted(signal);
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
   if (config && flags.clean) await clean(config, flags.clean, say);
+  else if (config && flags.updateOs) await runUpdateStep(config, signal, say);
   else if (config && flags.tryNetwork) say(JSON.stringify(await known(() => tryNetwork(config, signal))));
   else if (config && (await awaitDataDir(config, signal))) {
     const lock = await lockDataDir(config);

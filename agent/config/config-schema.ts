@@ -283,6 +283,12 @@ export const schema: ConfigSchema = {
       section({ command: described(command, 'The program that moves the address to this machine, with its arguments.') }),
       'Moves the [floating address](docs/guides/floating-address.md) between ingress nodes that share no LAN.',
     ),
+    os_update: described(
+      section({
+        updater: described({ enum: ['apt'] }, 'The program that updates this machine. Without it, the node refuses `node update-os`.'),
+      }),
+      'Allows [updates of the operating system](docs/guides/os-updates.md).',
+    ),
     health: healthSection('127.0.0.1:9101'),
     log: logSection,
   },

@@ -3,7 +3,7 @@ import { managedCaddyUser } from './config-schema.ts';
 import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
 import type { ContainerEngineName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { DriverName, NodePolicy } from '#model/core/generated.ts';
+import type { DriverName, NodePolicy, OsUpdate } from '#model/core/generated.ts';
 import type { BuildSettings } from '#plan/images/stack-builds.ts';
 import type { ImageSettings } from '#plan/images/unused-images.ts';
 import type { UidRange } from '#plan/core/node/firewall-rules.ts';
@@ -56,6 +56,8 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   caddy: { mode: 'managed' | 'external' | 'off'; command: string[]; user: string; admin: string; listen: string[] };
   /** `command` moves the floating address to this machine. */
   floating?: { command?: string[] };
+  /** Without `updater`, the node refuses `node update-os`. */
+  os_update?: { updater?: OsUpdate['updater'] };
   health: HealthSection;
   log: LogSection;
 }

@@ -1,6 +1,6 @@
 // Everything that an agent uses outside itself, real or simulated.
 import type { LoginRequest } from '#api/protocol.ts';
-import type { NodeReport } from '#model/core/generated.ts';
+import type { NodeReport, OsUpdate } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
@@ -60,6 +60,14 @@ export interface SidecarUser extends UserIds {
   prepare(): Promise<void>;
 }
 
+/** Updates the operating system, in a process that outlives the agent. Each function rejects with the reason of its failure. */
+export interface OsUpdater {
+  name: OsUpdate['updater'];
+  /** Starts the step that the saved state of the update names. That process replaces the state with its result. */
+  start(): Promise<void>;
+  isRunning(): Promise<boolean>;
+}
+
 export interface AgentInterfaces extends BasePorts {
   /** Called after each successful pass. */
   watchdog?: () => void;
@@ -84,6 +92,8 @@ export interface AgentInterfaces extends BasePorts {
   prober: Prober;
   /** Reboots the machine, or rejects with the reason. Absent if the agent has no machine of its own. */
   reboot?: () => Promise<void>;
+  /** Absent unless the configuration names an updater. */
+  osUpdater?: OsUpdater | undefined;
   /** Absent unless the agent runs as the unit of an installation. */
   ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
   /** Absent if the agent has no machine of its own. */

@@ -183,6 +183,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.actions,
     named.orders,
     named.reboots,
+    named.osUpdates,
     named.localNames,
     named.context.keepalived,
     metrics,

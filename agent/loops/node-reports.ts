@@ -32,6 +32,7 @@ interface NodeReportsOptions {
   /** Conditions that other parts have found. */
   conditions: () => ConditionView[];
   localNames: (before: Node['local_names']) => NodeReport['local_names'];
+  osUpdate: () => NodeReport['os_update'];
   /** Called if a report is due without any change: start a pass. */
   onDue: (isHeartbeat?: boolean) => void;
 }
@@ -132,6 +133,7 @@ export class NodeReports implements Part {
         pools,
         localNames: this.#options.localNames(node.local_names),
         wireguard: wireguard?.report(),
+        osUpdate: this.#options.osUpdate(),
         ...(apiPort !== undefined && { apiPort }),
       },
       heartbeatS: reading.heartbeatS,

@@ -16,6 +16,7 @@ import { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { LoopInterfaces } from './interfaces.ts';
 import { Keepalived } from '#agent/ingress/keepalived.ts';
 import { LocalNames } from '#agent/ingress/local-names/local-names.ts';
+import { OsUpdates } from '#agent/reboots/os-updates.ts';
 import { Reboots } from '#agent/reboots/reboots.ts';
 import type { AgentMetrics } from '#agent/core/metrics.ts';
 import { Marks } from '#agent/volumes/orders/marks.ts';
@@ -83,6 +84,7 @@ export function createNamedParts(wiring: Wiring) {
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
   const saved = createSavedState(wiring, context.identity, revocations);
   const reboots = new Reboots({ ...common, onRefused: () => mark('report') });
+  const osUpdates = common.osUpdater && new OsUpdates({ ...common, updater: common.osUpdater, onChange: () => mark('report') });
   const localNames = new LocalNames({ ...common, onChange: () => mark('report') });
   const reports: NodeReports = new NodeReports({
     context,
@@ -91,6 +93,7 @@ export function createNamedParts(wiring: Wiring) {
     storeEndpoints: common.storeEndpoints,
     session: () => session.current,
     localNames: (before) => localNames.report(before),
+    osUpdate: () => osUpdates?.report(),
     conditions: () => [saved, reboots, common.wireguard, common.ufw, common.forwarder].flatMap((part) => part?.conditions() ?? []),
     onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),
   });
@@ -116,12 +119,7 @@ export function createNamedParts(wiring: Wiring) {
   const probes = new Probes({ ...common, onChange: mark });
   const actions = new Actions({ context, events, metrics, onFree: mark });
   const listening = new ListeningPorts({ ...common, onChange: mark });
-  const drains = new Drains({
-    ...common,
-    inSidecar: ({ instance_id, service }) => observer.inbound(adminSocket(wiring.config, common.paths, service), service, instance_id),
-    localCalls: context.localCalls,
-    onChange: mark,
-  });
+  const drains = createDrains(wiring, context, observer);
   const snapshots = new SnapshotMaker({ context, drains, listening, observer, revocations });
   const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
   const orders = createOrders(wiring, context, records);
@@ -135,6 +133,7 @@ export function createNamedParts(wiring: Wiring) {
     listening,
     localNames,
     orders,
+    osUpdates,
     probes,
     reboots,
     records,
@@ -154,6 +153,15 @@ function createEvents({ common, metrics, lastPass }: Wiring) {
     ttlS: () => lastPass()?.reading.eventsTtlS ?? 0,
     kept: { files: common.files, path: common.paths.eventsLease },
     onOutcome: (outcome, count) => metrics?.events(outcome, count),
+  });
+}
+
+function createDrains({ common, config, mark }: Wiring, context: ApplyContext, observer: Observer): Drains {
+  return new Drains({
+    ...common,
+    inSidecar: ({ instance_id, service }) => observer.inbound(adminSocket(config, common.paths, service), service, instance_id),
+    localCalls: context.localCalls,
+    onChange: mark,
   });
 }
 

@@ -7,14 +7,15 @@ import { explain } from '#model/explain/reasons.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { forbidsReboot, orderFor } from '#plan/reboots/record.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
-import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
+import { systemctl } from '#platform/system/systemd.ts';
+import { isUpdaterRunning, requireAgentUnit } from './updater.ts';
 
 type RebootsOptions = Pick<AgentInterfaces, 'facts' | 'log' | 'policy' | 'reboot'> & { onRefused: () => void };
 
-/** Reboots, if this is the agent that systemd starts at each boot: any other would not return, such as one of `dev` or of a test. */
+/** Reboots the machine. Throws if this agent would not return, or if that would interrupt the updater of a cancelled run. */
 export async function rebootMachine(): Promise<void> {
-  const pid = hasSystemd() ? await systemctl('show', '--property=MainPID', '--value', 'photoncloud-agent.service') : '';
-  if (Number(pid) !== process.pid) throw new Error('it does not run as photoncloud-agent.service');
+  await requireAgentUnit();
+  if (await isUpdaterRunning()) throw new Error('an update of its operating system is still running');
   await systemctl('reboot');
 }
 

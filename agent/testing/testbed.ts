@@ -95,6 +95,7 @@ export class Bed {
   openHandlers: NonNullable<LoopInterfaces['openHandlers']> = () => ({});
   /** The boot in which an agent has asked for each reboot. */
   readonly reboots: string[] = [];
+  osUpdater: LoopInterfaces['osUpdater'];
   #controller: { cancel(): void } | undefined;
 
   constructor(seed = 1) {
@@ -186,6 +187,7 @@ export class Bed {
         engineDisk: () => Promise.resolve(this.engineDisk),
         openHandlers: this.openHandlers,
         reboot: async () => void this.reboots.push(this.host.bootId),
+        osUpdater: this.osUpdater,
         localNetwork: {
           interfaces: () =>
             Promise.resolve([{ name: 'eth0', cidrs: ['10.0.0.1/24'], isEthernet: true, hasCard: true, hasDefaultRoute: true }]),

@@ -20,7 +20,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
   },
   node: {
     'List and add': 'list add token join approve reject label',
-    Maintain: 'drain cordon uncordon reboot resume',
+    Maintain: 'drain cordon uncordon reboot update-os resume',
     Remove: 'leave delete',
   },
 };

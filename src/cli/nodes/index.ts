@@ -14,7 +14,7 @@ import type { Environment } from '#cli/core/options.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { followWait, showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
-import { addRebootCommand } from '#cli/reboots/reboot.ts';
+import { addRebootCommand, addUpdateOsCommand } from '#cli/reboots/reboot.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
 export function addNodeCommands(program: Command, env: Environment, join: () => Promise<void>): void {
@@ -51,6 +51,7 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     .addOption(deleteAfterFlag())
     .run((context, node, { force, leaveData, wait, ...flags }) => drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait));
   addRebootCommand(parent);
+  addUpdateOsCommand(parent);
   command('leave')
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .run((context, node, { wait }) => leave(context, node, wait));

@@ -1,4 +1,4 @@
-// node reboot: drains, reboots and uncordons machines, one after another.
+// node reboot and node update-os: drain, reboot or update, and uncordon machines, one after another.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -14,13 +14,25 @@ import type { RebootInput } from '#ops/reboots/reboot.ts';
 
 interface RebootFlags {
   all: boolean;
-  ifRequired: boolean;
+  ifRequired?: boolean;
   dryRun: boolean;
   follow?: true;
   cancel?: true;
   yes: boolean;
   wait: number;
 }
+
+/** The words in which the two commands differ. */
+const verbs = {
+  reboot: { noun: 'reboot', question: 'Reboot anyway?', stop: 'further machine reboots', follow: 'photoncloud-ctl node reboot --follow' },
+  'update-os': {
+    noun: 'update',
+    question: 'Update anyway?',
+    stop: 'further machine is updated',
+    follow: 'photoncloud-ctl node update-os --follow',
+  },
+};
+type Verb = keyof typeof verbs;
 
 const ofNewRun = ['all', 'ifRequired', 'dryRun', 'wait'];
 
@@ -35,49 +47,77 @@ export function addRebootCommand(parent: Command): void {
     .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', '30m'))
     .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
     .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
-    .run((context, names, flags) => {
-      if (!flags.follow && !flags.cancel) return reboot(context, names, flags);
-      if (names.length > 0) throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
-      return flags.cancel ? cancel(context) : followLast(context);
-    });
+    .run((context, names, flags) => run(context, 'reboot', names, flags));
 }
 
-async function followLast(context: Context): Promise<number> {
+export function addUpdateOsCommand(parent: Command): void {
+  parent
+    .command('update-os')
+    .argument('[nodes...]')
+    .option('--all', 'all nodes that name an updater', false)
+    .option('--dry-run', 'show the order and what is down during a reboot, and change nothing', false)
+    .addOption(yesFlag('accept the downtime of services without asking'))
+    .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', '1h'))
+    .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
+    .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
+    .run((context, names, flags) => run(context, 'update-os', names, flags));
+}
+
+function run(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {
+  if (!flags.follow && !flags.cancel) return start(context, verb, names, flags);
+  if (names.length > 0) throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
+  return flags.cancel ? cancel(context, verb) : followLast(context, verb);
+}
+
+async function followLast(context: Context, verb: Verb): Promise<number> {
   const [listed] = await context.ops.listRecords({ kind: 'reboot' });
   if (!listed?.valid) throw new PhotonError('not_found', 'there is no run to follow', { next: 'To start one, name nodes or add --all' });
   const { steps, timeout_s: timeoutS } = listed.record as unknown as RollingReboot;
-  return showRun(context, { steps, timeoutMs: 1000 * timeoutS });
+  // Both commands share the record, and the success of a reboot is none of an update.
+  const own = steps[0]?.update === undefined ? 'reboot' : 'update-os';
+  if (own !== verb)
+    throw new PhotonError('not_found', `the last run is one of node ${own}`, {
+      next: `To follow it: ${verbs[own].follow}`,
+    });
+  return showRun(context, verb, { steps, timeoutMs: 1000 * timeoutS });
 }
 
-async function cancel(context: Context): Promise<number> {
+async function cancel(context: Context, verb: Verb): Promise<number> {
   printText(context, await context.ops.cancelReboot(), ({ changed }) =>
-    changed ? 'cancelled: no further machine reboots\n' : 'there is nothing to cancel\n',
+    changed ? `cancelled: no ${verbs[verb].stop}\n` : 'there is nothing to cancel\n',
   );
   return exitCodes.done;
 }
 
-async function reboot(context: Context, names: string[], { all, dryRun, ifRequired, wait, yes }: RebootFlags): Promise<number> {
+async function start(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {
+  const { all, dryRun, ifRequired, wait, yes } = flags;
+  const { noun, question } = verbs[verb];
   const { ops, terminal } = context;
   if (all === names.length > 0) throw new PhotonError('invalid_argument', 'which nodes?', { expected: 'either names of nodes, or --all' });
-  const plan = await ops.previewReboot({ ...(!all && { nodes: names }), ifRequired, machine: await readMachineId() });
+  const plan = await ops.previewReboot({
+    ...(!all && { nodes: names }),
+    ifRequired,
+    updateOs: verb === 'update-os',
+    machine: await readMachineId(),
+  });
   const { steps, warnings } = plan;
   printResult(context, plan, ({ notes }) => {
     const order = `${count(steps.length, 'machine')}, in this order: ${steps.map(({ node_id: id }) => id).join(', ')}`;
-    for (const line of [...notes, steps.length === 0 ? 'nothing to reboot' : order]) terminal.out(`${visible(line)}\n`);
+    for (const line of [...notes, steps.length === 0 ? `nothing to ${noun}` : order]) terminal.out(`${visible(line)}\n`);
   });
   printWarnings(context, plan);
   if (dryRun || steps.length === 0) return exitCodes.done;
-  if (warnings.length > 0 && !yes && !(await confirm(terminal, 'Reboot anyway?')))
-    throw new PhotonError('invalid_argument', 'the reboot was not confirmed; nothing was changed', { next: 'To accept this, add --yes' });
+  if (warnings.length > 0 && !yes && !(await confirm(terminal, question)))
+    throw new PhotonError('invalid_argument', `the ${noun} was not confirmed; nothing was changed`, { next: 'To accept this, add --yes' });
   await ops.startReboot({ steps, timeoutMs: wait });
-  return showRun(context, { steps, timeoutMs: wait });
+  return showRun(context, verb, { steps, timeoutMs: wait });
 }
 
-async function showRun(context: Context, input: RebootInput): Promise<number> {
+async function showRun(context: Context, verb: Verb, input: RebootInput): Promise<number> {
   const { ops, terminal } = context;
   const code = await showWait(context, ops.waitRebooted(input), input.timeoutMs);
-  if (code === exitCodes.interrupted) terminal.err('To follow it: photoncloud-ctl node reboot --follow. To cancel it, use --cancel\n');
+  if (code === exitCodes.interrupted) terminal.err(`To follow it: ${verbs[verb].follow}. To cancel it, use --cancel\n`);
   else if (code !== exitCodes.done)
-    terminal.err('No further machine reboots. If one is still off, check its console. To continue, name the same nodes again.\n');
+    terminal.err(`No ${verbs[verb].stop}. If one is still off, check its console. To continue, name the same nodes again.\n`);
   return code;
 }

@@ -11,9 +11,10 @@ const timeoutMs = 30 * 60_000;
 export function SystemState({ node: { node_id: node, reboot } }: { node: RecordOf<'node'> }) {
   const { data: findings = [] } = useOperation('diagnoseCluster', { topics: ['os'], nodes: [node] }, { watch: ['liveness'] });
   const system = findings.find(({ check }) => check === 'os');
-  if (reboot && reboot.phase !== 'returned')
+  const busy = reboot?.update === undefined ? 'Draining for a reboot' : 'Drained for an update of its operating system';
+  if (reboot && reboot.phase !== 'checking' && reboot.phase !== 'returned')
     return (
-      <Notice tone="busy" title={reboot.phase === 'ordered' ? 'Rebooting' : 'Draining for a reboot'}>
+      <Notice tone="busy" title={reboot.phase === 'ordered' ? 'Rebooting' : busy}>
         <p>Uncordon cancels it.</p>
       </Notice>
     );

@@ -4475,6 +4475,7 @@ export interface NodeReport {
   caddy?: NodeCaddy;
   local_names?: LocalNames;
   floating?: NodeFloating;
+  os_update?: OsUpdate;
   wireguard?: NodeWireguard;
   streams?: ServedStreams;
   /**
@@ -4675,6 +4676,34 @@ export interface NodeFloating {
   since: string;
 }
 /**
+ * The updater of the operating system that the node's own configuration names, and its last update. Absent if it names none.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "os_update".
+ */
+export interface OsUpdate {
+  /**
+   * The program that updates the machine.
+   */
+  updater: 'apt';
+  /**
+   * The update that `state` is about, as `reboot.update` of the node has named it.
+   */
+  update?: string;
+  /**
+   * `installed` waits until the node has stayed active.
+   */
+  state?: 'checking' | 'available' | 'installing' | 'needs_reboot' | 'installed' | 'done' | 'failed';
+  /**
+   * What the updater has done, or why it has failed.
+   */
+  message?: string;
+  /**
+   * What keeps the update from its next state.
+   */
+  waits_for?: string;
+}
+/**
  * The node in the WireGuard mesh, as its agent reports.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -4776,7 +4805,7 @@ export interface Node {
   leave_data?: boolean;
   move_options?: MoveOptions1;
   /**
-   * The state of `node reboot`. A change of `intent` cancels it.
+   * The state of `node reboot` or `node update-os`. A change of `intent` cancels it.
    */
   reboot?: {
     /**
@@ -4784,9 +4813,9 @@ export interface Node {
      */
     boot_id: string;
     /**
-     * The agent reboots in the phase `ordered`. The controller sets `returned` when the node has another boot.
+     * The agent looks for updates in the phase `checking`, installs them in `updating`, and reboots in `ordered`. The controller sets `returned` when the node has another boot, or its update needs none.
      */
-    phase: 'draining' | 'ordered' | 'returned';
+    phase: 'checking' | 'draining' | 'updating' | 'ordered' | 'returned';
     /**
      * The previous `intent`, which the controller restores then.
      */
@@ -4795,6 +4824,10 @@ export interface Node {
      * RFC 3339 date and time with zone.
      */
     requested_at: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    update?: string;
     /**
      * For each service that ran on the node: its ready instances in the cluster. The next machine waits for as many.
      */
@@ -4853,6 +4886,7 @@ export interface Node {
   caddy?: NodeCaddy;
   local_names?: LocalNames;
   floating?: NodeFloating;
+  os_update?: OsUpdate;
   wireguard?: NodeWireguard;
   streams?: ServedStreams;
   /**
@@ -5290,7 +5324,7 @@ export interface Rebalance {
   }[];
 }
 /**
- * The last run of `node reboot`: key `reboot`. The command writes its steps, and the controller carries them out.
+ * The last run of `node reboot` or `node update-os`: key `reboot`. The command writes its steps, and the controller carries them out.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "RollingReboot".
@@ -5320,6 +5354,14 @@ export interface RollingReboot {
      * The store has no quorum meanwhile.
      */
     stops_store: boolean;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    update?: string;
+    /**
+     * What the update has done, once the step is done.
+     */
+    result?: string;
   }[];
   /**
    * The run stops at a machine that needs longer.

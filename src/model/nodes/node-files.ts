@@ -22,6 +22,7 @@ export function pathsOf(dataDir: string) {
     history: `${dataDir}/state/history.db`,
     boot: `${dataDir}/state/boot.json`,
     running: `${dataDir}/state/running`,
+    osUpdate: `${dataDir}/state/os-update.json`,
     outage: `${dataDir}/state/outage.json`,
     hooks: `${dataDir}/state/hooks.json`,
     postStarts: `${dataDir}/state/post-starts.json`,

@@ -1,4 +1,4 @@
-// Reasons that are about reboots of machines.
+// Reasons that are about reboots of machines, and updates of their operating systems.
 import { uncordonCommand } from '#model/core/commands.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 
@@ -24,14 +24,24 @@ export const rebootReasons = {
       `if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
   ),
   reboot_turn: row(
-    { node: 'text', progress: 'text' },
-    ({ node, progress }) => `the rolling reboot is at ${node}: ${progress}`,
+    { node: 'text', progress: 'text', update: 'text?' },
+    ({ node, progress, update }) => `the rolling ${update === undefined ? 'reboot' : 'OS update'} is at ${node}: ${progress}`,
     'nothing: it continues by itself. To cancel it: photoncloud-ctl node reboot --cancel',
   ),
   reboot_stopped: row(
     { node: 'text', problem: 'text' },
     ({ node, problem }) => `the rolling reboot has stopped at ${node}: ${problem}`,
     'fix the cause, and run node reboot again. To acknowledge it instead: photoncloud-ctl node reboot --cancel',
+  ),
+  os_update_running: row(
+    {},
+    () => 'it is drained for an update of its operating system',
+    "read the updater's log on the machine: journalctl -u photoncloud-os-update",
+  ),
+  os_update_stopped: row(
+    { node: 'text', problem: 'text' },
+    ({ node, problem }) => `the rolling OS update has stopped at ${node}: ${problem}`,
+    'fix the cause, and run node update-os again. To acknowledge it instead: photoncloud-ctl node update-os --cancel',
   ),
   reboot_routes: row(
     {},

@@ -1,4 +1,4 @@
-// Previews, starts and cancels a rolling reboot, and waits for its end. The controller carries it out.
+// Previews, starts and cancels a rolling reboot or update of the operating system, and waits for its end. The controller carries it out.
 import type { Node } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -22,12 +22,18 @@ import { keyIdsOf } from '#plan/core/entries.ts';
 
 /**
  * Returns the steps for `startReboot`: of the named nodes, or else of all. `machine`: the id of the caller's machine, which comes last.
+ * With `updateOs`, each node runs its own updater, and reboots only if that needs it.
  * Writes nothing. Throws `not_found`, `invalid_record`, `conflict`, `policy_refused` and `unsupported`.
  * @role viewer
  */
 export async function previewReboot(
   context: AgentsContext,
-  input: { nodes?: readonly string[] | undefined; ifRequired?: boolean | undefined; machine?: string | undefined },
+  input: {
+    nodes?: readonly string[] | undefined;
+    ifRequired?: boolean | undefined;
+    updateOs?: boolean | undefined;
+    machine?: string | undefined;
+  },
 ): Promise<RebootPlan> {
   await checkExists(context);
   const ids = [...new Set(input.nodes?.map((node) => idOf('node', node)) ?? (await listKind(context, 'node')).flatMap(keyIdsOf))];
@@ -36,7 +42,14 @@ export async function previewReboot(
   const { snapshot } = await readSnapshot(context);
   const nodes: Node[] = [];
   for (const id of ids) nodes.push((snapshot.tables.nodes.get(id) ?? (await readValid(context, 'node', [id]))).record);
-  return planReboot(snapshot, { nodes, isAll: input.nodes === undefined, systems, voters, machine: input.machine });
+  return planReboot(snapshot, {
+    nodes,
+    isAll: input.nodes === undefined,
+    isUpdate: input.updateOs === true,
+    systems,
+    voters,
+    machine: input.machine,
+  });
 }
 
 /** The steps of `previewReboot`, and the time that each may take. */
@@ -55,7 +68,11 @@ export function startReboot(context: OpContext, { steps, timeoutMs }: RebootInpu
     const since = timestamp(context.clock.now());
     const record = validated('reboot', { steps: [...steps], timeout_s: Math.ceil(timeoutMs / 1000), done: 0, since });
     const { tables } = (await readSnapshot(context)).snapshot;
-    refuseOtherReboot(tables, steps);
+    refuseOtherReboot(
+      tables,
+      steps,
+      steps.some(({ update }) => update !== undefined),
+    );
     const write = { key, expect: (tables.reboot ?? tables.invalid.get(key))?.modRevision ?? 0, value: encodeRecord(record) };
     await commitWrite(context, write);
   });
@@ -95,10 +112,14 @@ export async function* waitRebooted(context: OpContext, { steps, timeoutMs }: Re
   return { outcome: 'done' };
 }
 
-function progressOf(run: RollingReboot | undefined, { boot_id: bootId, node_id: id }: RebootStep): Progress {
-  const at = run?.steps.findIndex((step) => step.node_id === id && step.boot_id === bootId) ?? -1;
+function progressOf(run: RollingReboot | undefined, { boot_id: bootId, node_id: id, update }: RebootStep): Progress {
+  const at =
+    run?.steps.findIndex(
+      (step) =>
+        step.node_id === id && (step.boot_id === bootId || update !== undefined) && (step.update === undefined) === (update === undefined),
+    ) ?? -1;
   if (!run || at < 0) return { state: 'failed', text: 'the record of its run was deleted or replaced' };
-  if (at < run.done) return { state: 'done', text: 'rebooted' };
+  if (at < run.done) return { state: 'done', text: run.steps[at]?.result ?? 'rebooted' };
   const { advice, message = 'waiting for a controller', outcome } = run;
   const text = at === run.done ? message : `queued after ${run.steps[run.done]?.node_id}: ${message}`;
   return { state: outcome === undefined ? 'waiting' : 'failed', text, ...(advice !== undefined && { advice }) };

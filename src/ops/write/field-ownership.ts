@@ -63,6 +63,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Re
     streams: 'agent',
     local_names: 'agent',
     floating: 'agent',
+    os_update: 'agent',
     wireguard: 'agent',
     drivers: 'agent',
     container_engine: 'agent',

@@ -12,9 +12,10 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 import type { RebootStep } from './impact.ts';
 import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './node-step.ts';
-import { isRebooting, withoutReboot } from './record.ts';
+import { isRebooting, returned, withoutReboot } from './record.ts';
 
 const longestText = 1024;
+const longestResult = 200;
 
 /** Adds the next change of the rolling reboot to the plan. Must run after `planNodes`, whose changes of a node come first. */
 export function advanceRollingReboot(context: PlanContext): void {
@@ -29,7 +30,12 @@ export function advanceRollingReboot(context: PlanContext): void {
   if (context.actions.some((action) => action.key === stored?.key)) return;
   if (run.outcome !== undefined) {
     // A run that has stopped leaves its order, which the agent would carry out when it returns.
-    if (run.cancelled && stored && rebootOf(stored.record, step) && isRebooting(stored.record))
+    if (
+      run.cancelled &&
+      stored &&
+      rebootOf(stored.record, step) &&
+      (isRebooting(stored.record) || stored.record.reboot?.phase === 'checking')
+    )
       planAction(context, 'reboot_advance', key, `${step.node_id}: ${cancelled.text}`, [
         replace(entry, run),
         replace(stored, withoutReboot(stored.record)),
@@ -63,13 +69,16 @@ function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress,
   const reboot = rebootOf(node, step);
   if (state === 'done' || (act && 'cancel' in act)) return reboot ? withoutReboot(node) : node;
   if (!act) return node;
-  if (!('drain' in act)) return reboot ? { ...node, reboot: { ...reboot, phase: 'ordered' } } : node;
+  if ('order' in act) return reboot ? { ...node, reboot: { ...reboot, phase: act.order } } : node;
+  if ('resume' in act) return reboot ? returned(node, reboot) : node;
   if (isRebooting(node)) return node;
   const intent = intentOf(node);
+  const begun = { intent, requested_at: now, ...(step.update !== undefined && { update: step.update }) };
+  if ('check' in act) return { ...node, reboot: { boot_id: act.check, phase: 'checking', ...begun } };
   return {
     ...withIntent(node, 'draining'),
     ...(intent !== 'draining' && { leave_data: true }),
-    reboot: { boot_id: step.boot_id, phase: 'draining', intent, requested_at: now, ready: act.drain },
+    reboot: { boot_id: reboot?.phase === 'checking' ? reboot.boot_id : step.boot_id, phase: 'draining', ...begun, ready: act.drain },
   };
 }
 
@@ -79,7 +88,12 @@ function runAfter(
   now: string,
 ): RollingReboot {
   const done = run.done + 1;
-  if (state === 'done') return { ...run, done, since: now, ...(done === run.steps.length ? { outcome: 'done' } : { message: 'queued' }) };
+  if (state === 'done') {
+    const steps = run.steps.map((step, at) =>
+      at === run.done && step.update !== undefined ? { ...step, result: text.slice(0, longestResult) } : step,
+    );
+    return { ...run, steps, done, since: now, ...(done === steps.length ? { outcome: 'done' } : { message: 'queued' }) };
+  }
   return {
     ...run,
     ...(begun && { begun }),
@@ -91,7 +105,8 @@ function runAfter(
 
 /** Returns the current step of a run as a reason. */
 export function explainTurn({ done, message = 'waiting for a controller', steps }: RollingReboot): Explained {
-  return explain('reboot_turn', { node: steps[done]?.node_id ?? '', progress: message });
+  const { node_id: node = '', update } = steps[done] ?? {};
+  return explain('reboot_turn', { node, progress: message, update });
 }
 
 const failureShownMs = 86_400_000;
@@ -102,5 +117,6 @@ export function rebootFailure(run: RollingReboot, nowMs: number): Explained | un
   if ((outcome !== 'failed' && outcome !== 'timed_out') || run.cancelled) return undefined;
   if (nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
   const problem = outcome === 'failed' ? message : `timed out after ${age(1000 * run.timeout_s)}: ${message}`;
-  return explain('reboot_stopped', { node: steps[done]?.node_id ?? '', problem });
+  const { node_id: node = '', update } = steps[done] ?? {};
+  return explain(update === undefined ? 'reboot_stopped' : 'os_update_stopped', { node, problem });
 }

@@ -48,13 +48,17 @@ export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOve
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }
 
-/** Returns why the reboot of a node can't begin; undefined if it can. */
-export function rebootRefusal({ liveness, nodes }: ClusterTables, node: Node): PhotonError | undefined {
+export const lacksUpdater = 'its node-agent.toml names no updater';
+
+/** Returns why the reboot or the update of a node can't begin; undefined if it can. */
+export function rebootRefusal({ liveness, nodes }: ClusterTables, node: Node, isUpdate: boolean): PhotonError | undefined {
   const { machine_id: machine, node_id: id, policy } = node;
   const refusal = (code: 'conflict' | 'policy_refused' | 'unsupported', problem: string, next: string): PhotonError =>
-    new PhotonError(code, `could not reboot node/${id}: ${problem}`, { next });
+    new PhotonError(code, `could not ${isUpdate ? 'update' : 'reboot'} node/${id}: ${problem}`, { next });
   if (policy?.reboot === false) return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
   if (!liveness.has(id)) return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
+  if (isUpdate && !node.os_update)
+    return refusal('policy_refused', lacksUpdater, 'Set updater = "apt" under [os_update] there, and restart its agent');
   const twin = [...nodes.values()].find(({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id);
   return twin && refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand');
 }

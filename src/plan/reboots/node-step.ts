@@ -1,25 +1,30 @@
-// Decides what the reboot of one node does next. Pure.
+// Decides what the reboot of one node, or the update of its operating system, does next. Pure.
 // Guarantees: one node at a time. No reboot is ordered while an instance can still leave, or if it stops a service that the operator has
-// not accepted. A step is done only when its services have as many ready instances as before.
+// not accepted. A step is done only when its services have as many ready instances as before, and the agent has reported its update
+// as done. A node is drained for an update only if it has something to install.
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
-import type { Node } from '#model/core/generated.ts';
+import type { Node, OsUpdate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { awaitsFloatingAddress } from '#plan/ingress/floating-address.ts';
 import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
-import { faultsOf } from '#plan/nodes/unfit.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { downWithout, readyInstancesOf, rebootRefusal, type RebootStep, stayingInstancesOf } from './impact.ts';
-import { isRebooting, type Reboot } from './record.ts';
+import { downWithout, lacksUpdater, readyInstancesOf, rebootRefusal, type RebootStep, stayingInstancesOf } from './impact.ts';
+import { faultAfterReboot, isRebooting, type Reboot } from './record.ts';
 
-/** `act`: what the controller must do now. */
+/** `act`: what the controller must do now. `check` has the node's boot id. */
 export interface RebootProgress {
   state: 'waiting' | 'done' | 'failed' | 'cancelled';
   text: string;
   advice?: string;
-  act?: { drain: NonNullable<Reboot['ready']> } | { order: true } | { cancel: true };
+  act?:
+    | { check: string }
+    | { drain: NonNullable<Reboot['ready']> }
+    | { order: 'updating' | 'ordered' }
+    | { resume: true }
+    | { cancel: true };
 }
 
 const waiting = (text: string, advice?: string): RebootProgress => ({ state: 'waiting', text, ...(advice !== undefined && { advice }) });
@@ -28,7 +33,7 @@ export const cancelled: RebootProgress = { state: 'cancelled', text: 'its reboot
 
 /** Returns the reboot in the node's record, if it belongs to this step. */
 export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined {
-  return reboot?.boot_id === step.boot_id ? reboot : undefined;
+  return reboot?.update === step.update && (step.update !== undefined || reboot?.boot_id === step.boot_id) ? reboot : undefined;
 }
 
 /** Returns the state of a step. `hasBegun`: the node's record has had its reboot. */
@@ -41,22 +46,67 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
   }
   const other = [...tables.nodes.values()].find(({ record }) => record !== node && isRebooting(record))?.record.node_id;
   const reboot = rebootOf(node, step);
+  const update = reboot && step.update !== undefined ? updateOf(node, step.update) : undefined;
+  if (update?.state === 'failed')
+    return {
+      state: 'failed',
+      text: update.message ?? 'its update has failed',
+      advice: adviceOn('os_update_running'),
+      act: { cancel: true },
+    };
+  if (reboot?.phase === 'returned' && update) return afterUpdate(tables, node, reboot, update);
   // If the next machine has begun, this one was ready.
   if (reboot?.phase === 'returned') return other === undefined ? afterReturn(tables, node, reboot) : done;
   if (reboot && isRebooting(node) && reboot.phase === 'ordered') return afterOrder(node, reboot);
-  if (!reboot || !isRebooting(node)) {
+  if (reboot?.phase !== 'checking' && (!reboot || !isRebooting(node))) {
     if (hasBegun) return cancelled;
     const bootId = tables.liveness.get(id)?.record.boot_id;
     if (bootId === undefined) return waiting('waiting for its agent');
-    if (bootId !== step.boot_id) return done;
+    if (bootId !== step.boot_id && step.update === undefined) return done;
   }
   if (other !== undefined) return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
-  return reboot && isRebooting(node) ? whileDraining(tables, node, step) : begin(tables, node);
+  if (update && reboot?.phase === 'checking') return whileChecking(tables, node, update);
+  if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot') return whileUpdating(tables, node, update);
+  if (reboot && isRebooting(node)) return whileDraining(tables, node, step, update && reboot.phase === 'draining' ? 'updating' : 'ordered');
+  const refusal = rebootRefusal(tables, node, step.update !== undefined);
+  if (refusal) return { state: 'failed', text: refusal.explain() };
+  if (step.update === undefined) return drain(tables, node);
+  return { ...waiting(checking), act: { check: tables.liveness.get(id)?.record.boot_id ?? '' } };
 }
 
-function begin(tables: ClusterTables, node: Node): RebootProgress {
-  const refusal = rebootRefusal(tables, node);
-  if (refusal) return { state: 'failed', text: refusal.explain() };
+/** What a node has reported of one update; empty until its agent has begun it. */
+type Update = Omit<OsUpdate, 'updater'>;
+const checking = 'checking for updates';
+
+function updateOf({ os_update: report }: Node, id: string): Update {
+  if (!report) return { state: 'failed', message: lacksUpdater };
+  return report.update === id ? report : {};
+}
+
+function waitingFor(tables: ClusterTables, node: Node, text: string, { waits_for: cause }: Update): RebootProgress {
+  if (!tables.liveness.has(node.node_id)) return waiting(`${text}; waiting for its agent`);
+  return waiting(cause === undefined ? text : `${text}; ${cause}`);
+}
+
+function whileChecking(tables: ClusterTables, node: Node, update: Update): RebootProgress {
+  const { message = checking, state } = update;
+  if (state === 'available') return drain(tables, node);
+  return state === 'done' ? { state, text: message } : waitingFor(tables, node, message, update);
+}
+
+function whileUpdating(tables: ClusterTables, node: Node, update: Update): RebootProgress {
+  const { message = '', state } = update;
+  if (state === 'done') return { ...waiting(message), act: { resume: true } };
+  return waitingFor(tables, node, state === 'installed' ? message : `installing ${message}`, update);
+}
+
+function afterUpdate(tables: ClusterTables, node: Node, reboot: Reboot, update: Update): RebootProgress {
+  if (update.state !== 'done') return waitingFor(tables, node, 'rebooted', update);
+  const progress = afterReturn(tables, node, reboot);
+  return progress.state === 'done' ? { ...progress, text: update.message ?? '' } : progress;
+}
+
+function drain(tables: ClusterTables, node: Node): RebootProgress {
   const ready = [...tables.instances.keys()].flatMap((service) => {
     const all = readyInstancesOf(tables, service);
     return tables.services.has(service) && all.some(({ node_id: id }) => id === node.node_id) ? [[service, all.length] as const] : [];
@@ -64,7 +114,8 @@ function begin(tables: ClusterTables, node: Node): RebootProgress {
   return { ...waiting('draining'), act: { drain: Object.fromEntries(ready) } };
 }
 
-function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node_id: id }: RebootStep): RebootProgress {
+function whileDraining(tables: ClusterTables, node: Node, step: RebootStep, order: 'updating' | 'ordered'): RebootProgress {
+  const { down: accepted, node_id: id } = step;
   if (!node.conditions?.some(({ type }) => type === 'draining')) return waiting('draining');
   if (!tables.liveness.has(id)) return waiting('waiting for its agent');
   const left = leftOnNodes(tables, new Set([id])).get(id) ?? [];
@@ -75,9 +126,13 @@ function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node
     return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${whyStillOnNode(tables, first).message}`);
   if (awaitsFloatingAddress(tables, node)) return waiting(explain('floating_not_moved').message, adviceOn('floating_not_moved'));
   const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
-  if (down.length === 0) return { ...waiting('rebooting'), act: { order: true } };
+  if (down.length === 0) return { ...waiting(order === 'ordered' ? 'rebooting' : 'drained'), act: { order } };
   const advice = 'make room on another node, or run the command again and accept that';
-  return { state: 'failed', text: `not rebooted: ${down.join(', ')} can't move, and would be down`, advice };
+  return {
+    state: 'failed',
+    text: `not ${order === 'ordered' ? 'rebooted' : 'updated'}: ${down.join(', ')} can't move, and would be down`,
+    advice,
+  };
 }
 
 function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
@@ -88,7 +143,7 @@ function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
 
 function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: Reboot): RebootProgress {
   if (!tables.liveness.has(node.node_id)) return waiting('waiting for its agent');
-  const fault = faultsOf(node)[0]?.condition ?? node.conditions?.find(({ type }) => type === 'reboot_routes');
+  const fault = faultAfterReboot(node);
   if (fault) return waiting(`returned, but ${fault.message}`);
   const missing = Object.entries(ready).flatMap(([name, before]) => {
     const [service, now] = [tables.services.get(name)?.record, readyInstancesOf(tables, name)];

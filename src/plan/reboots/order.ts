@@ -1,4 +1,4 @@
-// Decides which machines `node reboot` reboots, in which order, and what the operator must accept for that. Pure.
+// Decides which machines `node reboot` reboots or `node update-os` updates, in which order, and what the operator must accept. Pure.
 // Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
 import { isGlobal } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
@@ -6,7 +6,7 @@ import { intentOf } from '#model/nodes/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 import { type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
@@ -18,7 +18,7 @@ import { isKnown, type Known } from '#plan/core/finding.ts';
 import { type OsFacts, rebootCauses } from './needs-reboot.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
-import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingInstancesOf, stopsStore, type Voter } from './impact.ts';
+import { downWithout, lacksUpdater, rebootRefusal, type RebootStep, runsOn, stayingInstancesOf, stopsStore, type Voter } from './impact.ts';
 import { isRebooting } from './record.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
@@ -34,6 +34,8 @@ export interface RebootRequest {
   nodes: readonly Node[];
   /** The operator has not named them: those that can never reboot are skipped. */
   isAll: boolean;
+  /** The nodes update their operating systems, and reboot only if that needs it. */
+  isUpdate: boolean;
   /** Only the nodes that need it reboot. */
   systems: ReadonlyMap<string, Known<OsFacts>> | undefined;
   /** Undefined if they are unknown. */
@@ -49,17 +51,19 @@ const continuesMs = 12 * 3_600_000;
 export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): RebootPlan {
   const { nowMs, tables } = snapshot;
   const all = [...tables.nodes.values()].map(({ record }) => record);
-  refuseOtherReboot(tables, request.nodes);
+  const { isUpdate } = request;
+  refuseOtherReboot(tables, request.nodes, isUpdate);
   const isRecent = (at: string): boolean => nowMs - (parseTimestamp(at) ?? 0) < continuesMs;
   const previous = tables.reboot?.record;
   const done = previous && previous.outcome !== 'done' && isRecent(previous.since) ? previous.steps.slice(0, previous.done) : [];
-  const doneStepOf = ({ node_id: id }: Node): RebootStep | undefined => done.find((step) => step.node_id === id);
-  const hasReturned = (node: Node): boolean =>
-    !isRebooting(node) && (doneStepOf(node) !== undefined || (node.reboot?.phase === 'returned' && isRecent(node.reboot.requested_at)));
+  // An update need not skip a machine that is done: its check finds nothing to install.
+  const doneStepOf = ({ node_id: id }: Node): RebootStep | undefined =>
+    done.find((step) => step.node_id === id && !isUpdate && step.update === undefined);
+  const isAwaited = ({ reboot }: Node): boolean =>
+    reboot?.phase === 'returned' && isRecent(reboot.requested_at) && (reboot.update !== undefined) === isUpdate;
+  const hasReturned = (node: Node): boolean => !isRebooting(node) && (doneStepOf(node) !== undefined || isAwaited(node));
   const begun = [...request.nodes.filter(hasReturned), ...request.nodes.filter(isRebooting)];
-  const notes = begun.map(
-    (node) => `${node.node_id} ${isRebooting(node) ? 'continues its reboot from' : 'has rebooted already in'} the previous run`,
-  );
+  const notes = begun.map((node) => `${node.node_id} ${howBegun(node, isUpdate)} the previous run`);
   // The member of a machine that reboots now is awaited before the next one.
   const voters = (request.voters ?? []).map((one) => ({ ...one, isHealthy: one.isHealthy || begun.some((node) => runsOn(one, node)) }));
   const isOwn = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
@@ -70,6 +74,9 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     if (skip !== undefined) notes.push(`${node.node_id} is skipped: ${skip}`);
     return skip === undefined;
   });
+  // Otherwise the command would succeed on a cluster that can't update any machine.
+  const refusal = isUpdate && begun.length + fresh.length === 0 && request.nodes[0] && rebootRefusal(tables, request.nodes[0], true);
+  if (refusal) throw refusal;
   const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
   if (loss) throw loss;
   const nodes = [...begun, ...fresh.toSorted((one, another) => rank(one) - rank(another))];
@@ -79,34 +86,47 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
     const bootId = (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
-    if (begun.includes(node) && reboot?.phase !== 'draining') return { node_id: id, boot_id: bootId, down: [], stops_store: false };
+    const update = isUpdate && { update: (begun.includes(node) ? reboot?.update : undefined) ?? timestamp(nowMs) };
+    const own = { node_id: id, boot_id: bootId, ...update };
+    if (begun.includes(node) && reboot?.phase !== 'draining' && reboot?.phase !== 'updating')
+      return { ...own, down: [], stops_store: false };
     const here = left.get(id) ?? [];
     const staying = [...here.filter((one) => !canMove(context, node, one)), ...(isRebooting(node) ? stayingInstancesOf(tables, here) : [])];
-    const step = { node_id: id, boot_id: bootId, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
-    warnings.push(...consequencesOf(node, step, isOwn(node)).map((text) => `while ${id} reboots, ${text}`));
+    const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
+    warnings.push(...consequencesOf(node, step, isOwn(node)).map((text) => `${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`));
     return step;
   });
   return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
 }
 
-/** Throws `conflict` if a node other than the named ones is rebooting, or waits for its turn. */
-export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_id: string }[]): void {
+function howBegun(node: Node, isUpdate: boolean): string {
+  if (isUpdate) return 'continues its update from';
+  return isRebooting(node) ? 'continues its reboot from' : 'has rebooted already in';
+}
+
+/** Throws `conflict` if a node other than the named ones is rebooting, or waits for its turn. A reboot continues no update, nor the reverse. */
+export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_id: string }[], isUpdate: boolean): void {
   const run = tables.reboot?.record;
   const open = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
-  const rebooting = [...tables.nodes.values()].map(({ record }) => record).filter(isRebooting);
-  const other = [...open, ...rebooting].find(({ node_id: id }) => !named.some((one) => one.node_id === id))?.node_id;
-  if (other === undefined) return;
-  throw new PhotonError('conflict', `the reboot of node/${other} has not ended`, {
-    next: `Name that node too, or cancel its reboot: ${open.length > 0 ? 'photoncloud-ctl node reboot --cancel' : `photoncloud-ctl node uncordon ${other}`}`,
+  const rebooting = [...tables.nodes.values()].flatMap(({ record }) =>
+    isRebooting(record) ? { node_id: record.node_id, update: record.reboot?.update } : [],
+  );
+  const isSameKind = ({ update }: { update?: string | undefined }): boolean => (update !== undefined) === isUpdate;
+  const other = [...open, ...rebooting].find((one) => !isSameKind(one) || !named.some(({ node_id: id }) => id === one.node_id));
+  if (!other) return;
+  const kind = other.update === undefined ? 'reboot' : 'update';
+  const cancel = open.length > 0 ? 'photoncloud-ctl node reboot --cancel' : `photoncloud-ctl node uncordon ${other.node_id}`;
+  throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
+    next: `${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
   });
 }
 
 /** Returns why a reboot skips a node; undefined if it does not. Throws if the node should reboot, but can't. */
-function whySkipped({ tables }: ClusterSnapshot, { isAll, systems }: RebootRequest, node: Node): string | undefined {
+function whySkipped({ tables }: ClusterSnapshot, { isAll, isUpdate, systems }: RebootRequest, node: Node): string | undefined {
   const { node_id: id, state = 'pending' } = node;
   if (isAll && state === 'pending' && !tables.liveness.has(id)) return 'it has no agent yet';
-  const refusal = rebootRefusal(tables, node);
-  if (isAll && refusal?.code === 'policy_refused') return 'its policy allows no reboot';
+  const refusal = rebootRefusal(tables, node, isUpdate);
+  if (isAll && refusal?.code === 'policy_refused') return node.policy?.reboot === false ? 'its policy allows no reboot' : lacksUpdater;
   const system = systems?.get(id);
   if (system && isKnown(system) && rebootCauses(system.value).length === 0) return 'it needs no reboot';
   if (refusal) throw refusal;
@@ -141,12 +161,13 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
   });
 }
 
-function consequencesOf({ ip, roles }: Node, { down, stops_store: stops }: RebootStep, isOwn: boolean): string[] {
+function consequencesOf({ ip, roles }: Node, { down, stops_store: stops, update }: RebootStep, isOwn: boolean): string[] {
+  const follow = update === undefined ? 'photoncloud-ctl node reboot --follow' : 'photoncloud-ctl node update-os --follow';
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,
     stops && 'the store has no quorum: apps on other machines continue, but nothing can be changed or replaced',
-    isOwn && 'this command ends, because it runs there. The controller continues; for the result: photoncloud-ctl node reboot --follow',
+    isOwn && `this command ends, because it runs there. The controller continues; for the result: ${follow}`,
   ].filter((text) => text !== false);
 }
 

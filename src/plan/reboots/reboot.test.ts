@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '#model/core/generated.ts';
+import type { Node, OsUpdate } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { type RebootStep, stopsStore } from './impact.ts';
@@ -45,7 +45,15 @@ function clusterOf(): ModelCluster {
 
 function plan(cluster: ModelCluster, ids: string, more: Partial<RebootRequest> = {}) {
   const nodes = ids.split('').map((id) => cluster.node(id) ?? assert.fail());
-  return planReboot(cluster.snapshot(), { nodes, isAll: false, systems: undefined, voters: [], machine: undefined, ...more });
+  return planReboot(cluster.snapshot(), {
+    nodes,
+    isAll: false,
+    isUpdate: false,
+    systems: undefined,
+    voters: [],
+    machine: undefined,
+    ...more,
+  });
 }
 
 test('services with data or without another node are down, and the reboot is ordered only if the operator has accepted them', () => {
@@ -129,7 +137,13 @@ test('a reboot stops the store if the healthy other members are no majority', ()
 });
 
 function start(cluster: ModelCluster, ids: string, more: Partial<RollingReboot> = {}): () => RollingReboot {
-  cluster.put('reboot', { steps: plan(cluster, ids).steps, timeout_s: 600, done: 0, since: timestamp(cluster.nowMs), ...more });
+  cluster.put('reboot', {
+    steps: more.steps ?? plan(cluster, ids).steps,
+    timeout_s: 600,
+    done: 0,
+    since: timestamp(cluster.nowMs),
+    ...more,
+  });
   cluster.settle();
   return () => cluster.tables.reboot?.record ?? assert.fail();
 }
@@ -150,7 +164,9 @@ const phases = (cluster: ModelCluster): string => ['a', 'b'].map((id) => cluster
 function problemsOf(cluster: ModelCluster): string[] {
   const all = [...cluster.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
   const facts = { all, nowMs: cluster.nowMs, leader: 'one', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
-  return findProblems(facts).flatMap(({ message, reason, subject }) => (reason === 'reboot_stopped' ? `${subject}: ${message}` : []));
+  return findProblems(facts).flatMap(({ message, reason, subject }) =>
+    ['reboot_stopped', 'os_update_stopped'].includes(reason) ? `${subject}: ${message}` : [],
+  );
 }
 
 test('the controller reboots one machine after another, each only once the store has a quorum without it', () => {
@@ -223,4 +239,84 @@ test('a cancellation after a timeout withdraws the order', () => {
   cluster.put('reboot', { ...run(), cancelled: true });
   cluster.settle();
   assert.deepEqual([phases(cluster), cluster.node('a')?.intent], ['- -', undefined]);
+});
+
+function startUpdate(cluster: ModelCluster, ids: string): () => RollingReboot {
+  for (const id of ids) change(cluster, id, { os_update: cluster.node(id)?.os_update ?? { updater: 'apt' } });
+  return start(cluster, '', { steps: plan(cluster, ids, { isUpdate: true }).steps });
+}
+
+/** Reports a state of the update that the node's record orders. */
+function report(cluster: ModelCluster, id: string, state: NonNullable<OsUpdate['state']>, message: string = state): void {
+  const update = cluster.node(id)?.reboot?.update ?? assert.fail();
+  change(cluster, id, { os_update: { updater: 'apt', update, state, message } });
+  cluster.settle();
+}
+
+test('a node is drained only if it has updates, and reboots only if they need that', () => {
+  const cluster = clusterOf();
+  const run = startUpdate(cluster, 'abc');
+  assert.deepEqual([phases(cluster), cluster.node('a')?.intent], ['checking -', undefined]);
+  report(cluster, 'a', 'done', 'nothing to update');
+  report(cluster, 'b', 'available');
+  assert.equal(phases(cluster), '- draining');
+  confirmQuorum(cluster);
+  report(cluster, 'b', 'installed');
+  assert.equal(phases(cluster), '- updating');
+  report(cluster, 'b', 'done', 'no reboot needed');
+  assert.deepEqual([phases(cluster), cluster.node('b')?.intent], ['- -', undefined]);
+  report(cluster, 'c', 'available');
+  confirmQuorum(cluster);
+  report(cluster, 'c', 'needs_reboot');
+  confirmQuorum(cluster);
+  assert.equal(cluster.node('c')?.reboot?.phase, 'ordered');
+  boot(cluster, 'c', 'next');
+  cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs), os_update: cluster.node('c')?.os_update ?? assert.fail() }, 'c');
+  cluster.settle();
+  assert.deepEqual([cluster.node('c')?.reboot?.phase, run().outcome], ['returned', undefined]);
+  report(cluster, 'c', 'done', 'rebooted');
+  assert.deepEqual(
+    [run().outcome, ...run().steps.map(({ result }) => result)],
+    ['done', 'nothing to update', 'no reboot needed', 'rebooted'],
+  );
+});
+
+test('a failed update stops the run and ends the drain, and the next run does not take its result for its own', () => {
+  const cluster = clusterOf();
+  const run = startUpdate(cluster, 'ab');
+  report(cluster, 'a', 'available');
+  confirmQuorum(cluster);
+  report(cluster, 'a', 'failed', 'it has fallen back');
+  assert.deepEqual([run().outcome, phases(cluster), cluster.node('a')?.intent], ['failed', '- -', undefined]);
+  assert.deepEqual(problemsOf(cluster), ['node/a: the rolling OS update has stopped at a: it has fallen back']);
+  cluster.pass(1);
+  startUpdate(cluster, 'ab');
+  assert.deepEqual([run().outcome, phases(cluster)], [undefined, 'checking -']);
+});
+
+test('a reboot never counts as an update, and interrupts none', () => {
+  const cluster = clusterOf();
+  mark(cluster, 'b', 'returned', { boot_id: 'previous' });
+  const run = startUpdate(cluster, 'ab');
+  boot(cluster, 'b', 'next');
+  report(cluster, 'a', 'done');
+  assert.deepEqual([phases(cluster), run().done], ['- checking', 1]);
+  report(cluster, 'b', 'available');
+  confirmQuorum(cluster);
+  cluster.pass(600);
+  cluster.settle();
+  assert.deepEqual([run().outcome, phases(cluster)], ['timed_out', '- updating']);
+  assert.throws(() => plan(cluster, 'b'), /the update of node\/b has not ended/);
+  startUpdate(cluster, 'b');
+  report(cluster, 'b', 'done');
+  assert.equal(run().outcome, 'done');
+});
+
+test('a node without an updater is refused by name and skipped by --all, unless no node has one', () => {
+  const cluster = clusterOf();
+  const all = { isUpdate: true, isAll: true };
+  assert.throws(() => plan(cluster, 'ab', all), /names no updater/);
+  change(cluster, 'a', { os_update: { updater: 'apt' } });
+  assert.throws(() => plan(cluster, 'ab', { isUpdate: true }), /names no updater/);
+  assert.deepEqual(plan(cluster, 'ab', all).notes, ['b is skipped: its node-agent.toml names no updater']);
 });

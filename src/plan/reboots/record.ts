@@ -1,6 +1,8 @@
 // The field `reboot` of a node: the controller drains the node and orders the reboot, its agent reboots, and the controller ends the drain.
+// For an update of the operating system, the agent checks before the drain, and installs after it.
 // Guarantees: pure. The node gets back the intent that it had. A person who changes its intent cancels the reboot.
-import type { Node } from '#model/core/generated.ts';
+import type { Condition, Node } from '#model/core/generated.ts';
+import { faultsOf } from '#plan/nodes/unfit.ts';
 
 export type Reboot = NonNullable<Node['reboot']>;
 
@@ -8,7 +10,7 @@ export const forbidsReboot = 'the policy of the node does not allow it (policy.r
 
 /** Checks whether the node is drained for a reboot, and has not returned yet. */
 export function isRebooting({ intent, reboot }: Node): boolean {
-  return reboot !== undefined && reboot.phase !== 'returned' && intent === 'draining';
+  return reboot !== undefined && reboot.phase !== 'checking' && reboot.phase !== 'returned' && intent === 'draining';
 }
 
 /** Returns the reboot that an agent must carry out in this boot. None without a boot id, as it could not distinguish two boots. */
@@ -28,7 +30,17 @@ export function withoutReboot(node: Node): Node {
 /** Advances the reboot in a node's record, for the controller. `bootId`: of the node's agent, once that has reported all its instances. */
 export function advanceReboot(node: Node, bootId: string | undefined): Node {
   const { reboot } = node;
-  if (!reboot || reboot.phase === 'returned') return node;
+  if (!reboot || reboot.phase === 'checking' || reboot.phase === 'returned') return node;
   if (!isRebooting(node)) return withoutReboot(node);
-  return bootId === undefined || bootId === reboot.boot_id ? node : { ...withoutReboot(node), reboot: { ...reboot, phase: 'returned' } };
+  return bootId === undefined || bootId === reboot.boot_id ? node : returned(node, reboot);
+}
+
+/** Returns the node with its previous intent, while the run waits for it and its services. */
+export function returned(node: Node, reboot: Reboot): Node {
+  return { ...withoutReboot(node), reboot: { ...reboot, phase: 'returned' } };
+}
+
+/** Returns the condition that keeps a node from working after its reboot or update; undefined if it has none. */
+export function faultAfterReboot(node: Node): Condition | undefined {
+  return faultsOf(node)[0]?.condition ?? node.conditions?.find(({ type }) => type === 'reboot_routes');
 }

@@ -36,21 +36,8 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
 
 /** Applies a report, except its address, to a node's record, or returns the same object. `isTaken`: whether a node has this machine id. */
 export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean, nowMs: number): Node {
-  const {
-    api_port,
-    arch,
-    caddy,
-    capacity,
-    conditions = [],
-    devices,
-    drivers,
-    floating,
-    hostname,
-    images,
-    ingress_revision,
-    machine_id,
-    policy,
-  } = report;
+  const { api_port, arch, caddy, capacity, conditions = [], devices, drivers, floating, hostname, images } = report;
+  const { ingress_revision, machine_id, os_update, policy } = report;
   const {
     api_port: _port,
     caddy: _caddy,
@@ -66,6 +53,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     streams: _streams,
     local_names: _names,
     floating: _floating,
+    os_update: _update,
     wireguard: _wireguard,
     trusted_cas: _cas,
     conditions: existing = [],
@@ -99,6 +87,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(report.streams && { streams: report.streams }),
     ...(report.local_names && { local_names: report.local_names }),
     ...(floating && { floating: { address: floating.address, state: floating.state, since: floating.since } }),
+    ...(os_update && { os_update }),
     ...(report.wireguard && { wireguard: { public_key: report.wireguard.public_key, connected: report.wireguard.connected } }),
     ...(report.trusted_cas && { trusted_cas: report.trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),

@@ -103,6 +103,16 @@ export const machineTexts: CommandTexts = {
     examples: { 'Reboot one machine': 'node reboot node-2', 'Reboot those that have a new kernel': 'node reboot --all --if-required' },
     guides: ['drain'],
   },
+  'node update-os': {
+    summary: 'update the operating system of machines, one after another',
+    text: 'Each machine runs the updater that its node-agent.toml names under [os_update]: apt. It is drained only if it has updates, and reboots only if they need that. The run stops at the first failure.',
+    args: { nodes: 'ids of the nodes' },
+    examples: {
+      'Update all machines': 'node update-os --all',
+      'Show the result after your machine has rebooted': 'node update-os --follow',
+    },
+    guides: ['os-updates'],
+  },
   'node resume': {
     summary: 'let a suspended node write to the store again',
     examples: { 'Resume a node that you have checked': 'node resume node-2' },

@@ -295,6 +295,7 @@ export interface NodeFacts {
   pools?: NodeReport['pools'];
   localNames?: NodeReport['local_names'] | undefined;
   wireguard?: NodeReport['wireguard'] | undefined;
+  osUpdate?: NodeReport['os_update'] | undefined;
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
   volumes?: Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
@@ -471,6 +472,7 @@ export function nodeReport(
     ...(floating && { floating }),
     ...(facts.localNames && { local_names: facts.localNames }),
     ...(facts.wireguard && { wireguard: facts.wireguard }),
+    ...(facts.osUpdate && { os_update: facts.osUpdate }),
     ...facts.volumes,
     ...reportedMarks(snapshot),
     ...(facts.pools?.length && { pools: facts.pools }),

@@ -169,12 +169,20 @@ test('a drain, a loss and a constraint move a bound instance, report that once, 
 
 test('a reboot lists a bound service as down, and leaves it on its node even while that counts as failed', () => {
   const cluster = new Grown(port);
-  const request = { nodes: [cluster.node('a') ?? assert.fail()], isAll: false, systems: undefined, voters: [], machine: undefined };
+  const request = {
+    nodes: [cluster.node('a') ?? assert.fail()],
+    isAll: false,
+    isUpdate: false,
+    systems: undefined,
+    voters: [],
+    machine: undefined,
+  };
   const [step = assert.fail()] = planReboot(cluster.snapshot(), request).steps;
   assert.deepEqual(step.down, ['other', 'web']);
   const reboot = { boot_id: 'boot', phase: 'draining', intent: 'active', requested_at: timestamp(cluster.nowMs) } as const;
   assert.equal(cluster.set('a', { intent: 'draining', leave_data: true, reboot }), 'a');
-  assert.deepEqual(nextOfReboot(cluster.tables, step, true).act, { order: true });
+  assert.deepEqual(nextOfReboot(cluster.tables, step, true).act, { order: 'ordered' });
+  assert.equal(cluster.set('a', { reboot: { ...reboot, phase: 'updating' } }), 'a');
   cluster.set('a', { reboot: { ...reboot, phase: 'ordered' } });
   assert.deepEqual([cluster.lose('a'), cluster.blocked], ['a', 'it stays on node a, because it publishes ports: a reboots']);
 });

@@ -112,5 +112,7 @@ function whyReleased({ invalid, nodes }: PlanContext, { placement = {} }: Servic
   const { reboot } = entry.record;
   const phase = reboot?.intent === 'draining' ? undefined : reboot?.phase;
   if (health === 'failed' && phase !== 'ordered') return 'that node was lost';
-  return intent === 'draining' && phase !== 'draining' && phase !== 'ordered' ? 'that node was drained' : undefined;
+  return intent === 'draining' && (phase === undefined || phase === 'checking' || phase === 'returned')
+    ? 'that node was drained'
+    : undefined;
 }

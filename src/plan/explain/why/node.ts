@@ -52,8 +52,9 @@ export function explainNode(why: Why, id: string): boolean {
   explainRebalance(why, ({ from, to }) => from === id || to === id);
   blockCertificates(why, ({ node_id: node }) => node === id);
   if (entry?.record.reboot && isRebooting(entry.record)) {
-    const { phase, requested_at: since } = entry.record.reboot;
-    why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : 'reboot_draining'), { since, about: { node: id } });
+    const { phase, requested_at: since, update } = entry.record.reboot;
+    const before = update === undefined ? 'reboot_draining' : 'os_update_running';
+    why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : before), { since, about: { node: id } });
   }
   explainRollingReboot(why, id);
   if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });

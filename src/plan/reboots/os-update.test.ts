@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Node } from '#model/core/generated.ts';
+import { nextOfUpdate, type SavedUpdate, steadyMs, type UpdateFacts } from './os-update.ts';
+import type { Reboot } from './record.ts';
+
+const update = '2026-01-01T00:00:00Z';
+const active: Node = { node_id: 'a', ip: '10.0.0.1', state: 'active' };
+const unfit: Node = {
+  ...active,
+  conditions: [{ type: 'engine_unreachable', reason: 'engine_unreachable', message: 'no Docker', since: update }],
+};
+const facts: UpdateFacts = { bootId: 'boot', node: active, mayReboot: true, activeMs: steadyMs };
+
+const saved = (state: SavedUpdate['state'], more: Partial<SavedUpdate> = {}): SavedUpdate => ({
+  update,
+  state,
+  boot_id: 'boot',
+  message: 'installed',
+  ...more,
+});
+
+function ordered(phase: Reboot['phase'], more: Partial<Node> = {}): Node {
+  return { ...active, intent: 'draining', reboot: { boot_id: 'boot', phase, intent: 'active', requested_at: update, update }, ...more };
+}
+
+/** Returns the action in a few words. */
+function next(state: SavedUpdate | undefined, more: Partial<UpdateFacts> = {}): string {
+  const action = nextOfUpdate(state, { ...facts, ...more });
+  if (!action) return 'wait';
+  return 'start' in action ? `start ${action.start.state}` : `${action.save.state}: ${action.save.waits_for ?? action.save.message}`;
+}
+
+test('an update is checked once, and installed only in the same boot, on a node that is drained for it', () => {
+  assert.equal(next(undefined, { node: ordered('checking') }), 'start checking');
+  assert.equal(next(saved('done', { update: '2025-01-01T00:00:00Z' }), { node: ordered('checking') }), 'start checking');
+  for (const state of ['available', 'done', 'failed'] as const) assert.equal(next(saved(state), { node: ordered('checking') }), 'wait');
+  assert.equal(next(saved('available'), { node: ordered('updating') }), 'start installing');
+  for (const node of [undefined, active, ordered('draining'), ordered('updating', { intent: 'cordoned' })])
+    assert.equal(next(saved('available'), { node }), 'wait');
+  assert.equal(next(saved('failed'), { node: ordered('updating') }), 'wait');
+  assert.match(next(saved('available'), { node: ordered('updating'), bootId: 'next' }), /^failed: the machine rebooted before/);
+  assert.match(next(undefined, { node: ordered('checking'), mayReboot: false }), /^failed: the policy/);
+});
+
+test('an updater that has exited without a result has failed', () => {
+  for (const state of ['checking', 'installing'] as const) assert.equal(next(saved(state)), 'failed: its updater was interrupted');
+});
+
+test('an update is done only after its reboot, and after the node has stayed active', () => {
+  assert.equal(next(saved('installed')), 'done: installed');
+  assert.equal(next(saved('installed'), { activeMs: steadyMs - 1 }), 'installed: it must stay active for 30s');
+  assert.equal(next(saved('installed'), { node: unfit }), 'installed: no Docker');
+  assert.equal(next(saved('needs_reboot')), 'wait');
+  assert.equal(next(saved('needs_reboot'), { bootId: 'next' }), 'done: installed; rebooted');
+});

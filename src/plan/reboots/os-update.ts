@@ -1,0 +1,82 @@
+// Decides what an agent does next for an update of its operating system. Pure.
+// Guarantees: a record says only when the node's own updater runs. Nothing is installed unless the node is drained for that update. An update
+// is done only after the node has stayed active. An updater that exits without a result has failed.
+import { age } from '#model/core/duration.ts';
+import type { Node, OsUpdate } from '#model/core/generated.ts';
+import { faultAfterReboot, forbidsReboot, isRebooting } from './record.ts';
+
+/** What an agent saves of its last update. The next release reads it, as an update may replace the agent. */
+export interface SavedUpdate extends Pick<OsUpdate, 'message' | 'waits_for'> {
+  update: string;
+  state: NonNullable<OsUpdate['state']>;
+  /** In which the updater ran. */
+  boot_id: string;
+}
+
+/** How a step of an updater has ended. `installed`: nothing is left to do, even if there was nothing to install. */
+export type StepResult = { state: 'available' | 'needs_reboot' | 'installed'; message: string };
+
+/** What an agent observes while no updater runs. */
+export interface UpdateFacts {
+  bootId: string;
+  /** Undefined unless the store is trusted. */
+  node: Node | undefined;
+  mayReboot: boolean;
+  /** For how long the node has been active, at most since the updater has exited. */
+  activeMs: number;
+}
+
+/** `start`: save the state, then start the updater. */
+export type UpdateAction = { save: SavedUpdate } | { start: SavedUpdate };
+
+/** Longer than it takes a fault, such as an engine that does not start, to reach the node's record. */
+export const steadyMs = 30_000;
+
+/** Returns why a node does not count as active in this boot; undefined if it does. */
+export function whyInactive(node: Node | undefined, bootId: string): string | undefined {
+  if (!node) return 'its agent has not reached the store';
+  if ((node.state !== 'active' && node.state !== 'draining') || (isRebooting(node) && node.reboot?.boot_id !== bootId))
+    return 'no controller has seen its agent';
+  return faultAfterReboot(node)?.message;
+}
+
+/** Returns the step that a node's record orders in this boot, unless the agent has begun it. */
+export function orderedStep(saved: SavedUpdate | undefined, node: Node | undefined, bootId: string): SavedUpdate | undefined {
+  const { boot_id: orderedBoot, phase, update } = node?.reboot ?? {};
+  if (!node || update === undefined) return undefined;
+  const own = saved?.update === update ? saved : undefined;
+  if (phase === 'checking' && !own) return { update, state: 'checking', boot_id: bootId };
+  const isDue = phase === 'updating' && isRebooting(node) && orderedBoot === bootId && own?.state === 'available';
+  return isDue ? { ...own, state: 'installing' } : undefined;
+}
+
+/** Checks whether an update still changes without a further order. */
+export function isOpen(saved: SavedUpdate | undefined, bootId: string): saved is SavedUpdate {
+  if (!saved || saved.state === 'done' || saved.state === 'failed') return false;
+  return (saved.state !== 'available' && saved.state !== 'needs_reboot') || saved.boot_id !== bootId;
+}
+
+/** Returns an update in its next state. */
+export function withState({ waits_for: _cause, ...saved }: SavedUpdate, state: SavedUpdate['state'], message: string): SavedUpdate {
+  return { ...saved, state, message };
+}
+
+/** Returns the agent's next action; undefined if it waits. */
+export function nextOfUpdate(saved: SavedUpdate | undefined, facts: UpdateFacts): UpdateAction | undefined {
+  const { activeMs, bootId, mayReboot, node } = facts;
+  const failure = isOpen(saved, bootId) ? failureOf(saved) : undefined;
+  if (saved && failure !== undefined) return { save: withState(saved, 'failed', failure) };
+  const inactive = whyInactive(node, bootId);
+  const unsteady = activeMs < steadyMs ? `it must stay active for ${age(steadyMs)}` : undefined;
+  const step = orderedStep(saved, node, bootId);
+  if (step) return mayReboot ? { start: step } : { save: withState(step, 'failed', forbidsReboot) };
+  if (!isOpen(saved, bootId)) return undefined;
+  const cause = inactive ?? unsteady;
+  if (cause !== undefined) return cause === saved.waits_for ? undefined : { save: { ...saved, waits_for: cause } };
+  return { save: withState(saved, 'done', `${saved.message}${saved.state === 'needs_reboot' ? '; rebooted' : ''}`) };
+}
+
+function failureOf({ state }: SavedUpdate): string | undefined {
+  if (state === 'checking' || state === 'installing') return 'its updater was interrupted';
+  return state === 'available' ? 'the machine rebooted before its update was installed' : undefined;
+}

@@ -50,7 +50,7 @@ const style = `
   .vp-doc table:has(th:nth-child(3):last-child) {
     & :is(thead, tbody) { display: block; }
     & tr { display: flex; flex-wrap: wrap; padding: 6px 0; }
-    & :is(th, td) { border: 0; padding: 2px 8px; overflow-wrap: anywhere; }
+    & :is(th, td) { border: 0; background: none; padding: 2px 8px; overflow-wrap: anywhere; }
     & :is(th, td):last-child { width: 100%; }
   }
 }

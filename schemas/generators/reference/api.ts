@@ -85,11 +85,33 @@ function shapeOf(schema: ApiSchema): string[] {
   ]);
 }
 
+/** The meaning of the fields that many inputs have, for those without a description of their own. */
+const commonInputs: Record<string, string> = {
+  stack: 'Name of the stack.',
+  service: 'Name of the service.',
+  job: 'Name of the job.',
+  node: 'Id of the node.',
+  server: 'Name of the database server.',
+  kind: 'The [kind of record](docs/reference/records/index.md), such as `service`.',
+  bundle: 'The compose files, with the files and environment variables that they use.',
+  dryRun: 'Write nothing, and send a preview of the change as progress.',
+  timeoutMs: 'Timeout, in milliseconds.',
+  maxBytesPerS: 'Limit of the bandwidth for moving data, in bytes per second.',
+};
+
+function withCommonInputs(input: ApiSchema): ApiSchema {
+  const fields = fieldsOf(input).map(({ name, schema }) => [name, { description: commonInputs[name] ?? '', ...schema }]);
+  return { ...input, properties: Object.fromEntries(fields) };
+}
+
 /** Returns the input, the result or the progress of an operation. */
 function partOf(label: string, given: ApiSchema, note = ''): string[] {
   const schema = /(Input|Result|Progress)$/.test(nameIn(given)) ? (schemas[nameIn(given)] ?? given) : given;
   const isEmpty = schema.type === 'object' && schema.additionalProperties === false && fieldsOf(schema).length === 0;
-  return [`**${label}:** ${isEmpty ? '`{}`' : typeOf(schema, link)}. ${note}`.trim(), ...shapeOf(schema)];
+  return [
+    `**${label}:** ${isEmpty ? '`{}`' : typeOf(schema, link)}. ${note}`.trim(),
+    ...shapeOf(label === 'Input' ? withCommonInputs(schema) : schema),
+  ];
 }
 
 function sectionOf(line: string, route: Route): string[] {

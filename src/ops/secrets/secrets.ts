@@ -35,7 +35,8 @@ export interface SetInput extends SecretName, Consent {
 export type Effect = 'restart' | 'paused' | 'signal' | 'file' | 'later';
 
 /**
- * Makes a value the current version, also in the services that use the secret. Returns the secret, then them. Throws `GrantNeeded`.
+ * Makes `value`, which is in base64, the current version, also in the services that use the secret. Returns the secret, then them.
+ * Throws `GrantNeeded`.
  * @role deployer for stacks, changes, secret
  */
 export async function setSecret(context: SecretsContext, input: SetInput): Promise<(Written & { effect?: Effect })[]> {
@@ -114,7 +115,7 @@ export async function secretHistory(context: OpContext, input: SecretName): Prom
   return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));
 }
 
-/** Returns a value of a secret, by default the current one. The read is audited. @role deployer for stacks, secret */
+/** Returns a value of a secret in base64, by default the current one. The read is audited. @role deployer for stacks, secret */
 export async function showSecret(
   context: SecretsContext,
   input: SecretName & { version?: string | undefined },

@@ -48,14 +48,19 @@ test('a database is refused to another stack, and at another path', async () => 
   await assert.rejects(deploy({ postgres: { ...db, volumes: ['data:/other'] } }), refused);
 });
 
-test('a stopped or deleted service is replaced once its instance has ended', async () => {
-  for (const isDeleted of [false, true]) {
-    const { deleteService, deploy, endInstance } = await cluster('1.db');
-    await (isDeleted ? deleteService() : deploy({ db: { ...db, deploy: { replicas: 0 } } }));
-    await assert.rejects(deploy({ postgres: db }), { ...refused, next: /when its instances have stopped/ });
-    await endInstance();
-    await deploy({ postgres: db });
-  }
+test('a deleted service is replaced once its instance has ended', async () => {
+  const { deleteService, deploy, endInstance } = await cluster('1.db');
+  await deleteService();
+  await assert.rejects(deploy({ postgres: db }), { ...refused, next: /when its instances have stopped/ });
+  await endInstance();
+  await deploy({ postgres: db });
+});
+
+test('a stopped service is not replaced, because it can be started again', async () => {
+  const { deploy, endInstance } = await cluster('1.db');
+  await deploy({ db: { ...db, deploy: { replicas: 0 } } });
+  await endInstance();
+  await assert.rejects(deploy({ postgres: db }), { ...refused, next: /delete service shop-db/ });
 });
 
 test('services of the same files, readers, other nodes, and other data than a database are shared', async () => {

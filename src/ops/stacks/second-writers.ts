@@ -1,6 +1,5 @@
 // Keeps a deployment from starting a second writer on the data of a service that its compose files do not have.
 // Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is written.
-import { replicasOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Change } from '#ops/write/change.ts';
 import { readInstances } from '#ops/write/warnings.ts';
@@ -10,7 +9,10 @@ import { mayRun } from '#plan/stacks/paths.ts';
 import { writtenByOthers } from '#plan/volumes/second-writers.ts';
 import type { LeftFacts } from './left-behind.ts';
 
-/** Throws `invalid_argument` until the other service has no instance, and gets none. `others`: the services outside of the stack. */
+/**
+ * Throws `invalid_argument` until the other service is deleted and has no instance: `stack start` or `scale` would run a stopped one again.
+ * `others`: the services outside of the stack.
+ */
 export async function refuseSecondWriters(
   context: OpContext,
   services: readonly Change[],
@@ -24,11 +26,10 @@ export async function refuseSecondWriters(
     for (const { record, source, writer } of writtenByOthers({ before, after }, volumes, known)) {
       const { node_id: id, service } = record;
       if (!nodes.some((node) => node.node_id === id && mayRun(after, node, facts))) continue;
-      const hasReplicas = writer !== undefined && replicasOf(writer) > 0;
-      if (!hasReplicas && (await readInstances(context, service)).length === 0) continue;
+      if (!writer && (await readInstances(context, service)).length === 0) continue;
       throw refusal(
         `${service} on ${id} writes to ${source}, as ${after.name} would`,
-        hasReplicas
+        writer
           ? `If ${after.name} replaces it, delete it first, which keeps its data: photoncloud-ctl delete service ${service} --wait. Otherwise mount other data, or add :ro`
           : 'Deploy again when its instances have stopped',
       );

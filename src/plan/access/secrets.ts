@@ -7,7 +7,9 @@ import type { PersonRole } from '#plan/access/person.ts';
 /** Returns why the user may not read, compare or change a secret; undefined if that is allowed. */
 export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
   if (isOidcSecret({ name, scope }))
-    return role === 'admin' ? undefined : `the client secret for OIDC needs the role admin, and you have ${role}`;
+    return role === 'admin'
+      ? undefined
+      : `the client secret for OIDC needs the role admin, and you have ${role}. Log in as an admin with photoncloud-ctl login`;
   if (isAlertSecret({ name, scope }) || isLogReceiverSecret({ name, scope })) {
     const what = isAlertSecret({ name, scope }) ? 'an alert channel' : 'the receiver of logs';
     if (!isChange) return `the URL of ${what} is only for controllers`;

@@ -25,6 +25,9 @@ test('harmless habits become our commands, and keep their arguments and options'
     'get pods -A': 'get instances',
     'get deployment/web': 'get service/web',
     'rollout restart deployment/web': 'rollout restart web',
+    'exec -it deploy/web -- ls deploy/x': 'exec -it web -- ls deploy/x',
+    'exec -w deploy/x pod/web-0 sh': 'exec -w deploy/x web-0 sh',
+    'logs -f -n5 --since 1h deployment/web': 'logs -f -n5 --since 1h web',
     'cordon node-1': 'node cordon node-1',
     'help cron': 'explain cron',
     'help ps': 'get instances --help',
@@ -41,6 +44,7 @@ test('no habit changes a command of ours, an example, a path, or the command of 
     'exec web ps -a',
     'exec web ls',
     'logs help',
+    'secret create key --wait 5m --stack shop',
     'get service ls',
     'secret create rm --stack ls',
   ];

@@ -118,15 +118,30 @@ const removals = ['rm', 'remove', 'delete', 'revoke', 'end', 'logout'];
 
 const subcommand = (parent: Command, name: string | undefined): Command | undefined => parent.commands.find((one) => one.name() === name);
 
-/** Returns the positions of the words before the first option of a command. Global options may be among them. */
+/** Returns the positions of the words that are no options and no values of options, up to the first unknown option. */
 function leadingWords(program: Command, args: readonly string[]): number[] {
   const found: number[] = [];
+  let command = program;
   for (let at = 0; at < args.length; at++) {
     const word = args[at] ?? '';
-    const option = program.options.find(({ long, short }) => [long, short].includes(word.split('=')[0]));
-    if (option?.required && !word.includes('=')) at++;
-    else if (!/^-./.test(word)) found.push(at);
-    else if (!option) break;
+    if (!/^-./.test(word)) {
+      found.push(at);
+      command = subcommand(command, word) ?? command;
+      continue;
+    }
+    const known = [...program.options, ...command.options];
+    const [name = '', value] = word.split('=');
+    // In `-it`, each letter is an option. In `-n5`, the rest is the value.
+    const flags = name.startsWith('--')
+      ? [name]
+      : name
+          .slice(1)
+          .split('')
+          .map((letter) => `-${letter}`);
+    const options = flags.map((flag) => known.find(({ long, short }) => [long, short].includes(flag)));
+    if (!options[0]) break;
+    const valued = options.findIndex((option) => option?.required || (option?.optional && !args[at + 1]?.startsWith('-')));
+    if (valued === flags.length - 1 && value === undefined) at++;
   }
   return found;
 }
@@ -148,10 +163,9 @@ function habitOf(program: Command, words: readonly string[]): [length: number, H
   const [own, word = ''] = [words.slice(0, depth).join(' '), words[depth]];
   if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
   const removal = depth > 0 && removals.includes(word) ? command.commands.find((one) => removals.includes(one.name())) : undefined;
-  if (removal)
-    return [depth + 1, use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' '))];
-  const subject = subjectOf(own, word);
-  return subject === undefined ? undefined : [depth + 1, { runs: `${own} ${subject}` }];
+  return (
+    removal && [depth + 1, use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' '))]
+  );
 }
 
 /** Translates `deployment/web` and `pod/ID` of kubectl. Returns undefined for other words, and in commands in which they may be paths. */
@@ -173,6 +187,8 @@ export function translateHabits(program: Command, args: readonly string[]): read
     const isTopic = depth === 0 && words.length > 1 && !subcommand(program, words[1]) && !habitOf(program, words.slice(1));
     return isTopic ? args.with(at, 'explain') : translateHabits(program, [...args.toSpliced(at, 1), '--help']);
   }
+  const subject = subjectOf(words.slice(0, depth).join(' '), words[depth] ?? '');
+  if (subject !== undefined) return args.with(places[depth] ?? 0, subject);
   const [length = 0, habit] = habitOf(program, words) ?? [];
   if (!habit) return args;
   if ('use' in habit) {

@@ -22,6 +22,14 @@ for (const seed of seeds) {
   });
 }
 
+for (const [what, seed, only] of [
+  ['the deletion of a process with a grant', 343_160_706, [34]],
+  ['a requested backup of missing data', 343_160_711, [25, 32]],
+] as const)
+  test(`the cluster converges after ${what}`, async () => {
+    await simulate({ seed, steps: 40, only: [...only] });
+  });
+
 test('the same seed produces the same trace, and another seed a different one', async () => {
   const [seed, other] = seeds;
   const { digest } = await firstRun(seed);

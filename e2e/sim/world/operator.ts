@@ -202,6 +202,8 @@ export class Operator {
     const key = keyOf(clusterId, 'service', name);
     this.broken.delete(key);
     await this.#write(key, undefined);
+    // As `delete service` does for an operator.
+    await this.delete(keyOf(clusterId, 'grant', name));
   }
 
   async setIntent(nodeId: string, intent: NonNullable<Node['intent']>): Promise<void> {

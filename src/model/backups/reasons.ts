@@ -84,7 +84,10 @@ export const backupReasons = {
     (slot) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
   ),
   data_backup_overdue: overdue('backup', 'photoncloud-ctl backup run'),
-  data_backup_failed: failed('back up', (slot) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`),
+  data_backup_failed: failed(
+    'back up',
+    (slot) => `fix that; with a schedule the controller retries, or run photoncloud-ctl backup run ${slot}`,
+  ),
   data_backup_warning: row(
     { slot: 'text', problem: 'text' },
     ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`,

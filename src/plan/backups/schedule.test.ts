@@ -288,6 +288,17 @@ test('a failed backup is a problem, and is retried with growing pauses until one
   assert.deepEqual([cluster.problems(), cluster.events[0]], [[], 'could not back up db/0: no bucket']);
 });
 
+test('a requested backup that fails is retried before the next scheduled one', () => {
+  const cluster = new Cluster();
+  cluster.finish();
+  cluster.request('a');
+  cluster.report({ state: 'failed', problem: 'no bucket' });
+  assert.deepEqual([cluster.tasks(), cluster.problems()], [[], ['data_backup_failed']]);
+  cluster.run(60);
+  cluster.finish();
+  assert.deepEqual([cluster.problems(), cluster.record().snapshots.length], [[], 2]);
+});
+
 test('a backup that fails a later verification no longer counts as verified', () => {
   const cluster = new Cluster();
   cluster.finish();

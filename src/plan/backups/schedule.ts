@@ -188,12 +188,14 @@ function nextRun({ snapshot }: PlanContext, record: Backup | undefined, schedule
 /** Returns the pause before a retry. After each failure, it doubles, from a minute to an hour. */
 export const pauseAfterMs = (failures: number): number => Math.min(3_600_000, 60_000 * 2 ** (failures - 1));
 
-/** Returns when the next attempt is due. */
+/** Returns when the next attempt is due; undefined without a schedule. */
 export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
   const { ended_at: endedAt = '', failures } = record[task] ?? {};
   if (dueMs === undefined || failures === undefined) return dueMs;
-  return Math.max(dueMs, (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures));
+  const retryMs = (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures);
+  // A backup that a user has requested is retried too, or its problem would stay until the next scheduled one.
+  return task === 'backup' ? retryMs : Math.max(dueMs, retryMs);
 }
 
 interface Start extends Approach {

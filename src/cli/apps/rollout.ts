@@ -50,10 +50,12 @@ export function addRolloutCommands(program: Command): void {
     .addOption(waitFlag())
     .runOnService((context, service, { scope, toRevision, wait, ...flags }) => undo(context, { service, scope, toRevision }, flags, wait));
   command('restart')
+    .option('--keep-image', 'for a service of a stack, keep the deployed image even if its tag has moved', false)
     .addOption(waitFlag())
-    .runOnService(async (context, service, { wait }) =>
-      finish(context, await context.ops.restartService({ service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),
-    );
+    .runOnService(async (context, service, { keepImage, wait }) => {
+      const changed = await context.ops.restartService({ service, keepsPin: keepImage });
+      return finish(context, changed, { done: 'restarting', already: 'was restarted meanwhile' }, wait);
+    });
 }
 
 function waitFor(context: Context, targets: readonly Target[], timeoutMs: number): Promise<number> {

@@ -18,7 +18,7 @@ test('harmless habits become our commands, and keep their arguments and options'
     'service -o wide ls': 'get services -o wide',
     'service logs -f --tail 5 web': 'logs -f --tail 5 web',
     'service scale web=2': 'scale web=2',
-    'restart web --wait': 'rollout restart web --wait',
+    'restart web --wait': 'rollout restart --keep-image web --wait',
     'stack ps shop': 'stack status shop',
     'node ls': 'node list',
     'backup target ls': 'backup target list',

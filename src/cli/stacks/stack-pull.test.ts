@@ -147,6 +147,13 @@ test('a job that a service waits for runs again with its new image', async () =>
   assert.equal(await runs(), 3);
 });
 
+test('restart, as with Docker, keeps the image of an app and of a database', async () => {
+  const { registry, run, running } = await shop(mixed());
+  registry.tag = 2;
+  for (const name of ['web', 'db']) await run('restart', `shop-${name}`);
+  assert.deepEqual(running('web', 'db'), ['1', '1']);
+});
+
 test('rollout restart and another tag leave the pin; a deployment then changes nothing, or keeps the new image', async () => {
   const { context, deploy, reconcile, registry, run, running } = await shop(mixed());
   registry.tag = 2;

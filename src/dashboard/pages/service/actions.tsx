@@ -22,14 +22,14 @@ export function ServiceActions({ service }: OfService) {
         label="Restart"
         title={`Restart ${name}`}
         operation="restartService"
-        input={{ service: name }}
+        input={{ service: name, keepsPin: true }}
         stack={stack}
         changes={updateOf(
           name,
           [{ path: 'restart', before: restart, after: restart + 1 }],
           'a rollout replaces every instance with a new one',
         )}
-        command={ctl('rollout', 'restart', name)}
+        command={ctl('rollout', 'restart', name, '--keep-image')}
       />
       <Action
         label="Delete"

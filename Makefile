@@ -43,16 +43,16 @@ package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64, and t
 	node src/package/main.ts
 
 # The generator has a package.json of its own, so that only these targets install it.
-site/node_modules/.setup: site/package-lock.json node_modules/.setup
-	npm ci --prefix site --ignore-scripts --no-fund --no-audit
+docs/.site/node_modules/.setup: docs/.site/package-lock.json node_modules/.setup
+	npm ci --prefix docs/.site --ignore-scripts --no-fund --no-audit
 	@touch $@
 
-docs: site/node_modules/.setup ## Build the documentation as a static site with search, in dist/docs
-	node site/prepare.ts
-	site/node_modules/.bin/vitepress build site/.work
+docs: docs/.site/node_modules/.setup ## Build the documentation as a static site with search, in dist/docs
+	node docs/.site/prepare.ts
+	docs/.site/node_modules/.bin/vitepress build docs/.site/.work
 
 docs-serve: docs ## Build the documentation, and serve it at http://localhost:4173
-	site/node_modules/.bin/vitepress preview site/.work
+	docs/.site/node_modules/.bin/vitepress preview docs/.site/.work
 
 check: $(validators) ## Check types, lint and import rules, format, dead code, generated files, words and links
 	tsc --checkers 2
@@ -79,7 +79,7 @@ test-files: $(validators) ## Run the tests of `make test` without the checks, or
 test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
 	node e2e/run.ts capabilities
 
-setup-all: setup site/node_modules/.setup ## Also install what only `make test-all` needs, as root. Needs micromamba
+setup-all: setup docs/.site/node_modules/.setup ## Also install what only `make test-all` needs, as root. Needs micromamba
 	@e2e/setup.sh all
 	@node e2e/machines/systems.ts all
 	@e2e/machines/apt.sh >/dev/null
@@ -163,4 +163,4 @@ format: $(validators) ## Format the sources
 	biome format --write .
 
 clean: ## Remove all generated files
-	rm -rf node_modules site/node_modules site/.work dist bench/out coverage .work
+	rm -rf node_modules docs/.site/node_modules docs/.site/.work dist bench/out coverage .work

@@ -56,7 +56,10 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   await write('share/doc/photoncloud/THIRD-PARTY-LICENSES.txt', await readFile(join(programDir, 'THIRD-PARTY-LICENSES.txt')));
   // Messages name pages of docs/, and these link to the other files.
   for (const name of ['docs', 'examples', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'])
-    await cp(join(root, name), join(dir, 'share/doc/photoncloud', name), { recursive: true });
+    await cp(join(root, name), join(dir, 'share/doc/photoncloud', name), {
+      recursive: true,
+      filter: (path) => path !== join(root, 'docs/.site'),
+    });
   await runProgram('chmod', ['-R', 'u=rwX,go=rX', dir]);
   return { ...release, dir };
 }

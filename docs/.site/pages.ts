@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, extname, join, relative } from 'node:path';
 
-export const root = join(import.meta.dirname, '..');
+export const root = join(import.meta.dirname, '../..');
 
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { cwd: root, encoding: 'utf8', maxBuffer: 2 ** 26 })
   .split('\n')
@@ -41,7 +41,7 @@ const targets = /^ *(```|~~~~)[^]*?^ *\1|(?<=\]\(|<img src=")[\w./-]+/gm;
 /** Returns the content of each file of the site, by its place: all of docs/, and all that it links to. */
 export function sitePages(): Map<string, string | Buffer> {
   const pages = new Map<string, string | Buffer>();
-  const paths = new Set(filesIn('docs'));
+  const paths = new Set(filesIn('docs').filter((file) => !file.startsWith('docs/.site/')));
   for (const path of paths) {
     const place = placeOf(path);
     const rewrite = (target: string, fence?: string): string => {

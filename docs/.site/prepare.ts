@@ -1,4 +1,4 @@
-// Writes the sources of the site to site/.work, from which `make docs` builds it.
+// Writes the sources of the site to docs/.site/.work, from which `make docs` builds it.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { sitePages } from './pages.ts';

@@ -32,6 +32,7 @@ import {
   secretTitle,
 } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
+import { signingCa } from '#plan/certificates/ca-record.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
@@ -53,6 +54,8 @@ import { checkLogin, tryLogin } from './registry-logins.ts';
 import { runTrial, type TrialOptions } from './trials.ts';
 import { denied } from '#controller/certificates/sign.ts';
 import { digestsFor } from './tag-digests.ts';
+import type { CaDirectory } from '#pki/ca/ca-directory.ts';
+import { mayCertify } from '#pki/ca/external.ts';
 import type { Authority } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
@@ -60,6 +63,7 @@ import { spiffeId } from '#pki/spiffe.ts';
 
 export interface SecretsApiOptions extends TrialOptions {
   audit: AuditChain;
+  authorities: CaDirectory;
   vault: Vault;
   refusals: Refusals;
   inspector?: StoreInspector;
@@ -163,7 +167,9 @@ export class SecretsApi {
       return { value: (await (secretKey(asked) === secretKey(proxyKey) ? this.proxyKey() : vault.value(asked))).toString('base64') };
     const { csr_pem: csr, host } = asked;
     if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
-    const certificate = issueForRoute(await this.#internalCa(), { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
+    const [own, external] = [await this.#internalCa(), await this.#externalCa()];
+    const issuer = external && mayCertify(external, host) ? external : own;
+    const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
     const outcome = await audit.commit({ writes: [] }, [{ actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' }]);
     if (outcome.status === 'failed') throw outcome.error;
@@ -180,6 +186,15 @@ export class SecretsApi {
     return readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
   }
 
+  /** Returns the signing CA if it is external. Asks the store: a node's table may name a new CA before this controller has seen it. */
+  async #externalCa(): Promise<Authority | undefined> {
+    const { authorities } = this.#options;
+    const record = await getRecord(this.#options, 'ca');
+    const caId = record && signingCa(record)?.ca_id;
+    const signing = authorities.generations().find(({ issuing }) => issuing.caId === caId)?.issuing ?? authorities.signing();
+    return signing.externalRootPem === undefined ? undefined : signing;
+  }
+
   #charge(bytes: number): void {
     for (let block = blocksOf(bytes); block > 0; block--)
       if (this.#written.fail('deployer') === 'limited')
@@ -194,7 +209,7 @@ export class SecretsApi {
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     if (request.action === 'digests') return { digests: await digestsFor(this.#options, person, request) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
-    if (action === 'root') return { value: (await this.#internalCa()).certPem };
+    if (action === 'root') return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const [user, isOperator] = [person.name, hasRole(person, 'operator')];
     const refusal = whyForbidden(person, {

@@ -7,7 +7,7 @@ import type { X509Certificate } from 'node:crypto';
 import { noteException } from '#platform/exceptions.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { Controller } from '#model/core/generated.ts';
-import type { Authorities } from '#pki/ca/authority.ts';
+import { type Authorities, isUnexpired } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { ownCertificates, type StoreIdentityOptions } from './client-certificate.ts';
@@ -92,7 +92,7 @@ export class EtcdTlsCheck {
     const ca = generations.map(({ root }) => root.certPem).join('');
     const takes: string[] = [];
     let server: X509Certificate | undefined;
-    for (const { issuing } of generations) {
+    for (const { issuing } of generations.filter((one) => isUnexpired(one, this.#options.clock.now()))) {
       const handshake = await testHandshake(endpoint, { ...this.#certificateOf(issuing), ca });
       if (handshake.answer === 'none') return;
       if (handshake.answer !== 'accepted') continue;

@@ -14,6 +14,13 @@ export interface OpensslSubject {
   subject?: string;
 }
 
+/** Times have the format of `openssl ca -startdate`: YYYYMMDDHHMMSSZ. */
+export interface OpensslTerms extends OpensslSubject {
+  startDate?: string;
+  endDate?: string;
+  digest?: string;
+}
+
 export interface Pair {
   certFile: string;
   keyFile: string;
@@ -57,15 +64,22 @@ export class OpensslWorkshop {
     return this.run('req', '-new', '-config', config, '-key', this.#newKey(key), '-subj', subject, '-utf8');
   }
 
-  /** A certificate, self-signed without an issuer. Times have the format of `openssl ca -startdate`: YYYYMMDDHHMMSSZ. */
-  certificate(issuer: Pair | undefined, what: OpensslSubject & { startDate?: string; endDate?: string; digest?: string }): Pair {
+  /** A certificate, self-signed without an issuer. */
+  certificate(issuer: Pair | undefined, what: OpensslTerms): Pair {
     const keyFile = this.#newKey(what.key ?? 'prime256v1');
-    const base = this.#ca(what.extensions ?? []);
-    const request = this.write(this.run('req', '-new', '-config', base, '-key', keyFile, '-subj', what.subject ?? '/CN=x'));
+    const request = this.run('req', '-new', '-config', this.#ca([]), '-key', keyFile, '-subj', what.subject ?? '/CN=x');
+    const certFile = this.sign(issuer ?? { keyFile }, request, what);
+    return { certFile, keyFile, certPem: readFileSync(certFile, 'utf8'), keyPem: readFileSync(keyFile, 'utf8') };
+  }
+
+  /** Signs a request in PEM, and returns the file of the certificate. `what.subject` replaces that of the request. */
+  sign(issuer: { certFile?: string; keyFile: string }, requestPem: string, what: OpensslTerms): string {
+    const [base, request] = [this.#ca(what.extensions ?? []), this.write(requestPem)];
     const certFile = join(this.dir, `${this.#count++}.pem`);
     const times = ['-startdate', what.startDate ?? '20200101000000Z', '-enddate', what.endDate ?? '20991231235959Z'];
     const digest = ['-md', what.digest ?? 'sha256'];
-    const by = issuer ? ['-cert', issuer.certFile, '-keyfile', issuer.keyFile] : ['-selfsign', '-keyfile', keyFile];
+    const by = [...(issuer.certFile === undefined ? ['-selfsign'] : ['-cert', issuer.certFile]), '-keyfile', issuer.keyFile];
+    const subject = what.subject === undefined ? [] : ['-subj', what.subject];
     this.run(
       'ca',
       '-batch',
@@ -77,12 +91,13 @@ export class OpensslWorkshop {
       ...digest,
       ...times,
       ...by,
+      ...subject,
       '-in',
       request,
       '-out',
       certFile,
     );
-    return { certFile, keyFile, certPem: readFileSync(certFile, 'utf8'), keyPem: readFileSync(keyFile, 'utf8') };
+    return certFile;
   }
 
   /** Writes an existing CA certificate and its key to files, to issue other certificates with it. */

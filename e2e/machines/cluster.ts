@@ -47,6 +47,8 @@ export interface InstallOptions {
   storeFlags?: string;
   /** More flags for `install`, such as `--network wireguard`. */
   flags?: string;
+  /** Runs on the first machine before `install`. */
+  prepare?: (first: Machine) => Promise<void>;
   /** Default: the one that `SYSTEM` names. */
   system?: SystemName;
   /** Whether leases expire as they do by default. Otherwise a node is lost only when the test says so. */
@@ -112,6 +114,7 @@ export async function installCluster({
   machines: setups = [{}],
   storeFlags,
   flags = '',
+  prepare,
   system,
   hasDefaultTimings = false,
   hasTerminal = false,
@@ -126,6 +129,7 @@ export async function installCluster({
     // `install` keeps these settings.
     if (storeFlags !== undefined)
       await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
+    await prepare?.(first);
     const install = `photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`;
     const installOutput = await first.must(hasTerminal ? `script --quiet --return --command ${quote(install)} /dev/null` : install);
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');

@@ -125,10 +125,10 @@ function refuse(reason: PeerRefusal, message: string): Refused {
 function checkChain(leaf: X509Certificate, presented: readonly X509Certificate[], rules: PeerRules): Refused | undefined {
   let at = leaf;
   for (let below = 0; below < maxChain; below++) {
-    const anchor = rules.anchors.find((candidate) => issued(candidate, at));
-    const issuer = anchor ?? presented.find((candidate) => !candidate.raw.equals(at.raw) && issued(candidate, at));
+    const anchor = rules.anchors.find((candidate) => isIssuedBy(at, candidate));
+    const issuer = anchor ?? presented.find((candidate) => !candidate.raw.equals(at.raw) && isIssuedBy(at, candidate));
     if (!issuer) {
-      // Not `issued`, which also requires the right to sign: a self-signed leaf lacks it, and is untrusted too.
+      // Not `isIssuedBy`, which also requires the right to sign: a self-signed leaf lacks it, and is untrusted too.
       const selfSigned = at.subject === at.issuer && at.verify(at.publicKey);
       return selfSigned
         ? refuse('untrusted_ca', `the chain ends at ${oneLine(at.subject)}, which is not in the trust bundle`)
@@ -142,7 +142,8 @@ function checkChain(leaf: X509Certificate, presented: readonly X509Certificate[]
   return refuse('issuer_missing', 'the chain is too long');
 }
 
-function issued(issuer: X509Certificate, certificate: X509Certificate): boolean {
+/** Checks the names, the key ids and the signature. */
+export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 
@@ -234,6 +235,7 @@ function checkIdentity(facts: CertificateFacts, rules: PeerRules, fingerprint: s
   return { ok: true, identity, spiffeId: uri, fingerprintSha256: fingerprint, notAfter: facts.notAfter };
 }
 
-function oneLine(name: string): string {
+/** Returns the subject or the issuer of a certificate, as node prints it, for a message. */
+export function oneLine(name: string): string {
   return name.replaceAll('\n', ', ').slice(0, 200);
 }

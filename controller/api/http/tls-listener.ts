@@ -9,7 +9,9 @@ import { parseListen } from '#platform/net/health-server.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import type { BasePorts, Timer } from '#platform/ports.ts';
 import { addressKindOf, isLoopback, isUnspecified } from '#model/core/address.ts';
+import { isUnexpired } from '#pki/ca/authority.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
+import { mayCertify } from '#pki/ca/external.ts';
 import { type Authority, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { renewalAt } from '#plan/certificates/lifetime.ts';
@@ -93,10 +95,13 @@ function followFloatingAddress({ clock, floating }: ListenerOptions, listener: H
 
 /** Returns the URLs of a listener for others: from the configured names, or else the addresses that stay with this machine. */
 export function advertised(listen: string, names: readonly string[], port: number, floating?: string): string[] {
+  return advertisedHosts(listen, names, floating).map((name) => `https://${isIP(name) === 6 ? `[${name}]` : name}:${port}`);
+}
+
+function advertisedHosts(listen: string, names: readonly string[], floating: string | undefined): string[] {
   const { host } = parseListen(listen);
   const own = isUnspecified(host) ? addressesOf().filter((address) => !isLoopback(address) && address !== floating) : [host];
-  const hosts = names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'];
-  return [...new Set(hosts)].map((name) => `https://${isIP(name) === 6 ? `[${name}]` : name}:${port}`);
+  return [...new Set(names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'])];
 }
 
 function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): {
@@ -104,8 +109,10 @@ function credentialsOf({ authorities, clock, floating, listen, names, random }: 
   renewAt: number;
 } {
   const { privateKey, privateKeyPem } = generateKey();
-  const all = [...new Set([...ownNames(parseListen(listen).host), ...names, floating.current() ?? []].flat())];
-  const issuer = issuerOf(authorities);
+  const issuer = issuerOf(authorities, clock.now());
+  // A single name that an external CA may not certify makes its clients refuse the certificate. The cluster needs the advertised ones.
+  const optional = ownNames(parseListen(listen).host).filter((name) => mayCertify(issuer, name));
+  const all = [...new Set([...optional, ...advertisedHosts(listen, names, floating.current()), floating.current() ?? []].flat())];
   const issued = issueServerCertificate(issuer, {
     dns: all.filter((name) => isIP(name) === 0),
     ips: all.filter((name) => isIP(name) !== 0),
@@ -120,12 +127,12 @@ function credentialsOf({ authorities, clock, floating, listen, names, random }: 
   return { context, renewAt: renewalAt(issued, random.next()) };
 }
 
-/** Returns the signing CA; until the store has named it, the oldest one here, which most machines know. */
-function issuerOf(authorities: CaDirectory): Authority {
+/** Returns the signing CA; until the store has named it, the oldest valid one here, which most machines know. */
+function issuerOf(authorities: CaDirectory, nowMs: number): Authority {
   try {
     return authorities.signing();
   } catch (thrown) {
-    const [oldest] = authorities.generations();
+    const oldest = authorities.generations().find((one) => isUnexpired(one, nowMs));
     if (!oldest) throw thrown;
     return oldest.issuing;
   }

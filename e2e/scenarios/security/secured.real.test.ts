@@ -7,6 +7,7 @@ import { after, before, test } from 'node:test';
 import type { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { CompanyPki } from '#e2e/harness/company-pki.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { freePort, patienceMs, type Program, startProgram } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
@@ -24,8 +25,9 @@ import {
   rollOut,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
+import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { runSecure, secureStore } from './securing.ts';
-import { storeAs } from './stolen.ts';
+import { securedEndpoints, storeAs } from './stolen.ts';
 
 /** Answers requests, or forwards them through the mesh. */
 const app = `
@@ -122,11 +124,12 @@ interface Rotation {
   rotation?: { waits: { reason: string }[] };
 }
 
-test('a CA rotation waits until etcd trusts the new CA, reports what to do, and fails no call', async () => {
+/** Takes a rotation with these flags to its end. It must wait until etcd trusts the new CA, report what to do, and fail no call. */
+async function rotate(...flags: string[]): Promise<void> {
   const calls = steadyCalls(address, 'front');
   const status = () => cluster.ctlJson<Rotation>(['cert', 'rotate-ca', '--status']);
   const waitsFor = (code: string) => async () => (await status()).rotation?.waits.some(({ reason }) => reason === code);
-  const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`]);
+  const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`, ...flags]);
   await eventually(cluster, 'the rotation to wait for etcd', waitsFor('ca_store_distrusts'));
   const { members } = await runSecure(cluster);
   assert.match(first(first(members).lacks), new RegExp(`does not accept certificates of the CA ${next}`));
@@ -151,6 +154,23 @@ test('a CA rotation waits until etcd trusts the new CA, reports what to do, and 
   assert.equal((await runSecure(cluster)).secured, true);
   await calls.stop();
   assert.deepEqual(failures(calls.samples, 200), []);
+}
+
+test('a CA rotation waits until etcd trusts the new CA, reports what to do, and fails no call', async (t) => {
+  const pki = new CompanyPki();
+  t.after(() => pki.close());
+  const request = join(cluster.dir, 'ca.csr');
+  await cluster.ctlJson(['cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`, '--ca-csr', request]);
+  const answer = pki.answer(readFileSync(request, 'utf8'));
+  await t.test('to an external CA', () => rotate('--signed-ca', ...answer));
+  await t.test('etcd then refuses the other certificates of that PKI', async () => {
+    const endpoint = first(securedEndpoints(cluster));
+    const read = (ending: string): string => readFileSync(join(cluster.dir, cluster.clusterId + ending), 'utf8');
+    const answerTo = async (cert: string, key: string) => (await testHandshake(endpoint, { cert, key })).answer;
+    assert.equal(await answerTo(read('.crt'), read('.key')), 'accepted');
+    for (const { cert, key } of pki.impostors(cluster.clusterId)) assert.equal(await answerTo(cert, key), 'refused');
+  });
+  await t.test('and back to a self-signed CA', () => rotate('--self-signed'));
 });
 
 // ---------------------------------------------------------------- forbidden access

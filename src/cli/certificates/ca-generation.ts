@@ -10,6 +10,7 @@ import type { FirstKeys } from '#ops/certificates/ca.ts';
 import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
 import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
+import { acceptAnswer, findAnswered, readAnswer } from '#pki/ca/ca-request.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { readCertificate } from '#pki/x509/certificate.ts';
 import type { Context, DirectContext } from '#cli/core/context.ts';
@@ -47,13 +48,40 @@ export async function nextGeneration(
     });
   }
   const rootKeyOf = ({ root }: Authorities): string => resolve(rootOut ?? join(dirname(resolve(caDir)), `root-${root.caId}.key`));
-  if (latest && readCertificate(latest.issuing.certificate.raw).notAfter > newestMs) {
+  // A rotation takes an external CA only by `--signed-ca`. For a new cluster, `install` has saved it.
+  const mayReuse = latest?.issuing.externalRootPem === undefined || known.length === 0;
+  if (latest && mayReuse && readCertificate(latest.issuing.certificate.raw).notAfter > newestMs) {
     const rootKey = existsSync(rootKeyOf(latest)) ? rootKeyOf(latest) : undefined;
     return { authorities: latest, dir: resolve(caDir, latest.issuing.caId), found: true, rootKey };
   }
   const authorities = createAuthorities({ clusterId, now: clock.now() });
   const rootKey = rootKeyOf(authorities);
   return { authorities, dir: resolve(await saveAuthorities(caDir, authorities, { passphrase, rootOut: rootKey })), found: false, rootKey };
+}
+
+/**
+ * Returns the generation for the answer of an external PKI: that of an interrupted run, or a new one. `names`: those of the API. Throws
+ * `invalid_argument` before it writes.
+ */
+export async function signedGeneration(
+  { clusterId, clock }: Context,
+  options: CaOptions,
+  { files, known, names }: { files: readonly string[]; known: readonly AuthorityRecord[]; names: readonly string[] },
+): Promise<Generation> {
+  const answer = await readAnswer(files);
+  const saved = await findAnswered(options, answer);
+  if (known.some(({ ca_id }) => ca_id === saved?.issuing.caId))
+    throw new PhotonError(
+      'invalid_argument',
+      `the certificate is for the key of the CA ${saved?.issuing.caId}, which the cluster has had`,
+      {
+        where: '--signed-ca',
+        next: 'Each rotation needs a new key. Write a request with: photoncloud-ctl cert rotate-ca --ca-csr FILE',
+      },
+    );
+  const authorities = saved ?? (await acceptAnswer(options, answer, { clusterId, names, now: clock.now() }));
+  if (!saved) await saveAuthorities(options.caDir, authorities, options);
+  return { authorities, dir: resolve(options.caDir, authorities.issuing.caId), found: saved !== undefined, rootKey: undefined };
 }
 
 /** Runs `write`, which adds the generation to the store. If the write certainly failed, removes the files of a new generation. */

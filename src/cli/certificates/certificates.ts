@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { askForTrustedRoots } from '#api/find-root.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { CertificateFilter } from '#ops/certificates/inventory.ts';
 import type { CertificateSelector, CertificatesChanged } from '#ops/certificates/revoke.ts';
 import { follow, type WarningEvent } from '#ops/core/stream.ts';
@@ -98,11 +98,14 @@ export async function verify(context: Context, file: string, rootsFile: string |
   return result.accepted ? exitCodes.done : exitCodes.failed;
 }
 
+/** Returns the valid records of a kind. */
+export async function validRecords<K extends Kind>({ ops }: Context, kind: K): Promise<RecordByKind[K][]> {
+  return (await ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as unknown as RecordByKind[K]] : []));
+}
+
 /** Prints the trusted roots. It is no operation: a client of the API has the roots already, and the store has only their fingerprints. */
 export async function root(context: Context): Promise<void> {
-  const recordsOf = async <T>(kind: string): Promise<T[]> =>
-    (await context.ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as T] : []));
-  const [authorities, controllers] = await Promise.all([recordsOf<CertificateAuthorities>('ca'), recordsOf<Controller>('controller')]);
+  const [authorities, controllers] = await Promise.all([validRecords(context, 'ca'), validRecords(context, 'controller')]);
   const pem = await askForTrustedRoots(controllers, authorities[0]);
   printText(context, { roots_pem: pem }, () => pem);
 }

@@ -4,7 +4,7 @@ import { parseDuration } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { finishRotation, initCa, rotateCa, showRotation } from './ca.ts';
-import { caOptions, readCaOptions } from './ca-options.ts';
+import { caOptions, csrOption, readCaOptions, signedOption } from './ca-options.ts';
 import { list, renew, revoke, root, show, verify } from './certificates.ts';
 
 function withinMs(text: string): number {
@@ -40,10 +40,20 @@ export function addCertCommands(program: Command, env: Environment): void {
     .run((context, file, { roots }) => verify(context, file, roots));
   caOptions(cert.command('init')).runDirect(async (context, options) => initCa(context, await readCaOptions(options, env)));
   caOptions(cert.command('rotate-ca'))
+    .addOption(csrOption().conflicts(['finish', 'rootOut', 'status']))
+    .addOption(signedOption().conflicts(['finish', 'rootOut', 'status']))
+    .addOption(
+      new Option('--self-signed', 'replace an external CA with one that the cluster creates').conflicts([
+        'caCsr',
+        'finish',
+        'signedCa',
+        'status',
+      ]),
+    )
     .addOption(new Option('--status', 'only show the progress, and what the rotation waits for').conflicts('finish'))
     .option('--finish', 'start the next step without waiting for lost nodes')
     .run(async (context, options) => {
       if (options.status) return showRotation(context);
-      return options.finish ? finishRotation(context) : rotateCa(context, await readCaOptions(options, env));
+      return options.finish ? finishRotation(context) : rotateCa(context, { ...options, ...(await readCaOptions(options, env)) });
     });
 }

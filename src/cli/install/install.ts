@@ -4,6 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
 import { yesFlag } from '#cli/core/command.ts';
+import { csrOption, signedOption } from '#cli/certificates/ca-options.ts';
 import type { GlobalFlags } from '#cli/core/options.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
 import type { Peer } from '#model/core/generated.ts';
@@ -31,10 +32,12 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
       ).choices(['dev', 'stg', 'prod', 'test']),
     )
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
+    .addOption(csrOption().conflicts('dryRun'))
+    .addOption(signedOption())
     .addOption(
       new Option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
         // The backup has these settings.
-        .conflicts(['allowFrom', 'environment', 'network', 'serviceRange', 'wireguardRange']),
+        .conflicts(['allowFrom', 'caCsr', 'environment', 'network', 'serviceRange', 'signedCa', 'wireguardRange']),
     )
     .option('--machines-are-off', 'with --restore: state that all previous machines are off, and restore their services and volumes here')
     .addOption(

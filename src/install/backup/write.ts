@@ -5,6 +5,7 @@ import { unitPrograms } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { loadAuthorities } from '#pki/ca/authority.ts';
+import { wholeChainOf } from '#pki/ca/issue.ts';
 import { MasterKeyFiles, writeMasterKey } from '#pki/ca/master-keys.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
@@ -71,7 +72,7 @@ export async function writeBackup(admin: Admin, ca: CaSource, file: string): Pro
     machine_id: await readMachineId(),
     authorities: generations.map(({ issuing, root }) => ({
       root: root.certPem,
-      issuing: issuing.certPem,
+      issuing: wholeChainOf(issuing),
       key: writePrivateKey(issuing.key),
     })),
     ...(settings && { settings }),

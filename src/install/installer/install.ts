@@ -15,6 +15,8 @@ import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers, 
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
+import { type Authorities, saveAuthorities } from '#pki/ca/authority.ts';
+import { closeRequest } from '#pki/ca/ca-request.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { firstAdminName } from '#plan/access/users.ts';
 import type { Finding, Trouble } from '#plan/core/finding.ts';
@@ -33,6 +35,7 @@ import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } f
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost } from '#install/context.ts';
+import { type ExternalCaFlags, readExternalCa, requestExternalCa } from './external-ca.ts';
 import { firstLogin } from './first-admin.ts';
 import { tryTool, readMachine } from '#install/machine/facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd, createUsers } from '#install/machine/machine.ts';
@@ -55,7 +58,7 @@ import { readUnitState } from '#platform/system/systemd.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
 import { checkedMeta } from '#ops/store/change.ts';
 
-export interface InstallOptions extends RestoreOptions {
+export interface InstallOptions extends RestoreOptions, ExternalCaFlags {
   /** The id of a new cluster. */
   cluster?: string | undefined;
   ip?: string;
@@ -81,6 +84,8 @@ interface Installation extends InstallRequest {
   backup: FoundBackup | undefined;
   machinesAreOff?: boolean;
   drill?: boolean;
+  /** Of a new cluster; absent: `init` creates the CA. */
+  externalCa?: Authorities | undefined;
 }
 
 const defaultEnvironment = 'prod';
@@ -103,12 +108,15 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   if (run.drill && (continues ?? files).hasJoined)
     throw new PhotonError('invalid_argument', 'this machine is a node of a cluster', { next: 'Use a new machine for a drill' });
   const { changes, troubles } = planInstall(facts, files, run);
-  const isNew = !files.hasJoined && (backup !== undefined || changes.some(({ change }) => change === 'create_cluster'));
+  const createsCluster = changes.some(({ change }) => change === 'create_cluster');
+  const isNew = !files.hasJoined && (backup !== undefined || createsCluster);
+  run.externalCa = await readExternalCa(options, run, createsCluster);
   const areFlagsChecked = isNew || (await checkFlags(host, options));
   if (printTroubles(terminal, troubles)) {
     terminal.err('Nothing was changed.\n');
     return exitCodes.failed;
   }
+  if (options.caCsr !== undefined) return requestExternalCa(terminal, run.clusterId, options.caCsr);
   terminal.out(
     changes.length === 0 ? 'no changes are needed\n' : `${changes.map((change) => `+ ${describeChange(change, run)}\n`).join('')}\n`,
   );
@@ -121,6 +129,7 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     terminal.err(`[${at + 1}/${changes.length}] ${describeChange(change, run).split(/[,;:] /)[0]}\n`);
     await apply(run, change);
   }
+  if (options.signedCa) await closeRequest({ caDir: installPaths.ca });
   if (!areFlagsChecked)
     await insist(host.signal, 'the settings of the cluster', async () => (await checkFlags(host, options)) || undefined);
   const restored = backup ? await restoreRest(run, backup, !!continues) : exitCodes.done;
@@ -335,7 +344,7 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
 }
 
 async function createCluster(
-  { allowFrom, clusterId, endpoints, environment, host, mesh }: Installation,
+  { allowFrom, clusterId, endpoints, environment, externalCa, host, mesh }: Installation,
   serviceRange: string,
 ): Promise<void> {
   // No program has used the files of an interrupted run.
@@ -352,6 +361,7 @@ async function createCluster(
     for (const name of await diskFiles.list(unfinishedStore)) await rm(join(unfinishedStore, name), { recursive: true });
   }
   makeDirectory(unfinishedStore);
+  if (externalCa) await saveAuthorities(installPaths.ca, externalCa);
   const settings = ['--environment', environment ?? defaultEnvironment, '--service-range', serviceRange];
   const network = [...(mesh ? ['--wireguard-range', mesh.place.range] : []), ...(allowFrom ? ['--allow-from', ...allowFrom] : [])];
   const files = ['--store-dir', unfinishedStore, '--write-config', installPaths.config];

@@ -1,6 +1,5 @@
 // install --restore: creates the CA and the store of this machine from a backup.
 // Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster. Deletes no store.
-import { X509Certificate } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -13,10 +12,10 @@ import { timestamp } from '#model/core/time.ts';
 import type { NewBackupTarget } from '#ops/backups/targets.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readRestore } from '#ops/install/restore.ts';
-import { saveAuthorities } from '#pki/ca/authority.ts';
+import { generationOf, saveAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
-import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
+import { readPrivateKey } from '#pki/x509/keys.ts';
 import { parseTargetKeys, storageOf } from '#plan/backups/targets.ts';
 import { lostNodeId, nodeToTakeOver, type Restore, restoreRisks, takenOver } from '#plan/install/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
@@ -162,14 +161,10 @@ export async function restoreCluster(host: InstallHost, backup: FoundBackup, mac
   await rename(restoring, installPaths.store);
 }
 
-async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterKeys }: BackupHead): Promise<void> {
-  const read = (certPem: string) => {
-    const certificate = new X509Certificate(certPem);
-    return { certPem, certificate, caId: caIdOf(certificate.publicKey) };
-  };
+async function saveCa({ authorities, master_keys: masterKeys }: BackupHead): Promise<void> {
   for (const one of authorities) {
-    const issuing = { ...read(one.issuing), key: readPrivateKey(one.key) };
-    if (!existsSync(join(ca.dir, issuing.caId))) await saveAuthorities(ca.dir, { clusterId, root: read(one.root), issuing });
+    const generation = generationOf(one.root, one.issuing, readPrivateKey(one.key));
+    if (!existsSync(join(ca.dir, generation.issuing.caId))) await saveAuthorities(ca.dir, generation);
   }
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }

@@ -4,9 +4,9 @@ import { isIP } from 'node:net';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { type Authorities, loadAuthorities } from '#pki/ca/authority.ts';
-import { readCertificates } from '#pki/x509/certificate.ts';
-import { issueStoreCertificate } from '#pki/ca/issue.ts';
+import { type Authorities, isUnexpired, loadAuthorities } from '#pki/ca/authority.ts';
+import { trustAnchors } from '#pki/verify.ts';
+import { anchoredCluster, issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { isIssuing, signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import { memberLifetimeMs } from '#plan/certificates/lifetime.ts';
@@ -64,9 +64,10 @@ export class StoreCa {
   /** Returns the CAs that sign now or next: etcd must accept certificates of all of them. */
   current(): readonly Authorities[] {
     const record = this.#record;
-    if (!record) return this.#generations;
+    const unexpired = this.#generations.filter((one) => isUnexpired(one, this.#now));
+    if (!record) return unexpired;
     const ids = new Set(record.authorities.filter((one) => isIssuing(one) && one.state !== 'retired').map(({ ca_id }) => ca_id));
-    return this.#generations.filter(({ issuing }) => ids.has(issuing.caId));
+    return unexpired.filter(({ issuing }) => ids.has(issuing.caId));
   }
 
   /** Returns the roots that programs trust, in one PEM. */
@@ -76,7 +77,9 @@ export class StoreCa {
 
   /** Checks whether a PEM contains only roots of this cluster, including retired ones. */
   isOwn(pem: string): boolean {
-    return readCertificates(pem).every((bytes) => new X509Certificate(bytes).subject.startsWith(`O=${this.#clusterId}\nCN=PhotonCloud `));
+    return trustAnchors(pem).every(
+      (root) => anchoredCluster(root) === this.#clusterId || root.subject.startsWith(`O=${this.#clusterId}\nCN=PhotonCloud `),
+    );
   }
 
   isTrusted({ root }: Authorities): boolean {

@@ -2354,7 +2354,7 @@ export interface CertificateAuthorities {
    */
   authorities: {
     /**
-     * First 16 hex digits of the SHA-256 of the CA's public key.
+     * First 16 hex digits of the SHA-256 of the CA's public key; for the root of an external CA, of its certificate.
      */
     ca_id: string;
     /**
@@ -2365,6 +2365,10 @@ export interface CertificateAuthorities {
      * Id of the root, for an issuing CA.
      */
     root_id?: string;
+    /**
+     * Subject of the CA of another PKI that has signed this issuing CA. Absent if the cluster has created it.
+     */
+    external_issuer?: string;
     fingerprint_sha256: Sha256;
     /**
      * A root is `published` while it is trusted; an issuing CA is `published` until every live node trusts its root, then `signing`. `retired`: neither.

@@ -12,7 +12,7 @@ export async function listHostCertificates(context: OpContext): Promise<HostCert
   return rows;
 }
 
-/** Returns the root that clients of routes with `tls: internal` must trust. Throws as `Secrets`. @role viewer for stacks */
+/** Returns the root that clients of routes with `tls: internal` must trust; before it, that of an external CA. Throws as `Secrets`. @role viewer for stacks */
 export async function readInternalRoot(context: SecretsContext): Promise<{ root_pem: string }> {
   await checkExists(context);
   return { root_pem: await withSecrets(context, (secrets) => secrets.internalRoot()) };

@@ -1,8 +1,10 @@
 // A generation of the CA as the record `mtls/ca` names it: ids, fingerprints and states, never PEM.
+import { X509Certificate } from 'node:crypto';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
 import type { Authorities, RootAuthority } from './authority.ts';
+import { oneLine } from '#pki/verify.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
 
 type CaFacts = Pick<AuthorityRecord, 'ca_id' | 'fingerprint_sha256' | 'not_after'>;
@@ -10,12 +12,13 @@ type CaFacts = Pick<AuthorityRecord, 'ca_id' | 'fingerprint_sha256' | 'not_after
 /** What the store may know of a generation. */
 export interface GenerationFacts {
   root: CaFacts;
-  issuing: CaFacts;
+  issuing: CaFacts & Pick<AuthorityRecord, 'external_issuer'>;
 }
 
 /** The public facts of a generation's certificates. */
 export function generationFacts({ root, issuing }: Authorities): GenerationFacts {
-  return { root: factsOf(root), issuing: factsOf(issuing) };
+  const external = issuing.externalRootPem !== undefined && { external_issuer: oneLine(new X509Certificate(issuing.certPem).issuer) };
+  return { root: factsOf(root), issuing: { ...factsOf(issuing), ...external } };
 }
 
 /** Root and issuing CA of a generation. Its root is to be trusted at once; `state` is that of the issuing CA. */
@@ -34,10 +37,10 @@ export function firstRecord(generations: readonly Authorities[], signingId: stri
   return { authorities: [...new Map(authorities.map((authority) => [authority.ca_id, authority])).values()] };
 }
 
-function factsOf({ certificate, caId }: RootAuthority): CaFacts {
+function factsOf({ certificate, certPem, caId }: RootAuthority): CaFacts {
   return {
     ca_id: caId,
-    fingerprint_sha256: fingerprintSha256(certificate.raw),
+    fingerprint_sha256: fingerprintSha256(certPem),
     not_after: timestamp(readCertificate(certificate.raw).notAfter),
   };
 }

@@ -2,15 +2,16 @@
 // generation, in a subdirectory named after the issuing CA's id.
 // Guarantees: a generation is written atomically, with key mode 0600, and never overwritten; it is refused if other users can read a key, a
 // key does not match its certificate, or the root did not issue the CA. The key of the root is never in the directory: no program
-// needs it.
+// needs it. The root of an external CA is its anchor, which has the key of that CA (ADR 43).
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { readCertificate, readCertificates } from '#pki/x509/certificate.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { keyUsageBits } from '#pki/x509/extensions.ts';
-import { type Authority, issueAuthority } from './issue.ts';
+import { anchoredCluster, type Authority, issueAuthority, wholeChainOf } from './issue.ts';
 import { caIdOf, isEncrypted, isP256, readPrivateKey, writePrivateKey } from '#pki/x509/keys.ts';
 import { writePem } from '#pki/x509/pem.ts';
 
@@ -38,6 +39,25 @@ export function createAuthorities({ clusterId, now }: { clusterId: string; now: 
   return { clusterId, root, issuing };
 }
 
+/** Returns the generation with these contents of its files. It checks nothing: `loadGeneration` does. */
+export function generationOf(rootPem: string, issuingPem: string, key: KeyObject): Authorities {
+  const certificate = new X509Certificate(rootPem);
+  const [clusterId = '', caId] = [clusterOf(certificate), caIdOf(key)];
+  const root = { certPem: rootPem, certificate, caId: rootIdOf(certificate) };
+  if (anchoredCluster(certificate) === undefined) {
+    const issuing = { certPem: issuingPem, certificate: new X509Certificate(issuingPem), key, caId };
+    return { clusterId, root, issuing };
+  }
+  const chain = readCertificates(issuingPem).map((bytes) => writePem(bytes, 'CERTIFICATE'));
+  const issuing = { externalRootPem: chain.pop() ?? '', certPem: chain.join(''), certificate, key, caId };
+  return { clusterId, root, issuing };
+}
+
+/** Returns the id of a root. That of an anchor is from its fingerprint, as the id of its key belongs to the issuing CA. */
+export function rootIdOf(root: X509Certificate): string {
+  return anchoredCluster(root) === undefined ? caIdOf(root.publicKey) : fingerprintSha256(root.raw).slice(0, 16);
+}
+
 /** How to protect the keys of a generation. By default they are unencrypted. */
 export interface SaveOptions {
   /** Encrypts the keys. */
@@ -63,7 +83,7 @@ export async function saveAuthorities(
   makeDirectory(temporary);
   try {
     await writeNew(join(temporary, authorityFiles.rootCert), root.certPem, 0o644);
-    await writeNew(join(temporary, authorityFiles.issuingCert), issuing.certPem, 0o644);
+    await writeNew(join(temporary, authorityFiles.issuingCert), wholeChainOf(issuing), 0o644);
     await writeNew(join(temporary, authorityFiles.issuingKey), writePrivateKey(issuing.key, passphrase), 0o600);
     if (root.key && rootOut !== undefined) await writeNew(rootOut, writePrivateKey(root.key, passphrase), 0o600);
     await matchOwner(temporary, caDir);
@@ -98,7 +118,7 @@ export async function listGenerations(caDir: string): Promise<string[]> {
 /** Checks whether a CA directory is readable, and has a generation of this cluster. Reads no key, and so needs no passphrase. */
 export async function hasGenerationOf(caDir: string, clusterId: string): Promise<boolean> {
   const ids = await listGenerations(caDir).catch(() => []);
-  const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.issuingCert))));
+  const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
   return read.some((one) => one.status === 'fulfilled' && clusterOf(one.value.certificate) === clusterId);
 }
 
@@ -122,6 +142,11 @@ export function createdAt({ issuing }: Authorities): number {
   return readCertificate(issuing.certificate.raw).notBefore;
 }
 
+/** Checks whether a generation can still issue certificates. An expired one stays in the directory. */
+export function isUnexpired({ issuing }: Authorities, nowMs: number): boolean {
+  return nowMs < issuing.certificate.validToDate.getTime();
+}
+
 /** The `invalid_config` error for a CA directory without a CA, with advice. */
 export function noGeneration(caDir: string): PhotonError {
   return new PhotonError('invalid_config', 'contains no CA', {
@@ -134,8 +159,9 @@ export function noGeneration(caDir: string): PhotonError {
 /** Reads one generation and checks that its parts match. Throws `invalid_config`. */
 export async function loadGeneration(dir: string, passphrase?: string): Promise<Authorities> {
   const root = await loadCertificate(join(dir, authorityFiles.rootCert));
-  const issuing = await loadCertificate(join(dir, authorityFiles.issuingCert));
+  const isExternal = anchoredCluster(root.certificate) !== undefined;
   const issuingFile = join(dir, authorityFiles.issuingCert);
+  const issuing = isExternal ? root : await loadCertificate(issuingFile);
   if (!root.certificate.checkIssued(root.certificate) || !root.certificate.verify(root.certificate.publicKey)) {
     throw refused(join(dir, authorityFiles.rootCert), 'the certificate is not self-signed, so it is not a root');
   }
@@ -147,7 +173,11 @@ export async function loadGeneration(dir: string, passphrase?: string): Promise<
   if (clusterId === undefined || clusterId !== clusterOf(issuing.certificate))
     throw refused(issuingFile, 'root and issuing CA must name the same cluster as their organization');
   const key = await loadKey(join(dir, authorityFiles.issuingKey), issuing.certificate, passphrase);
-  return { clusterId, root, issuing: { ...issuing, key } };
+  if (!isExternal) return { clusterId, root, issuing: { ...issuing, key } };
+  const chain = await readFile(issuingFile, 'utf8').catch(() => '');
+  const generation = unlessThrown(() => generationOf(root.certPem, chain, key));
+  if (generation && unlessThrown(() => new X509Certificate(generation.issuing.certPem).checkPrivateKey(key))) return generation;
+  throw refused(issuingFile, 'the file must contain the certificate of this CA, then its issuers up to their root');
 }
 
 /** Reads a file that only its owner may read. Otherwise throws `invalid_config`. */
@@ -211,9 +241,9 @@ async function loadKey(path: string, certificate: X509Certificate, passphrase: s
   return key;
 }
 
-/** The cluster id, from the organization of the subject. It is a DNS label, so node's text needs no unescaping. */
+/** The cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text needs no unescaping. */
 export function clusterOf(certificate: X509Certificate): string | undefined {
-  return /^O=([a-z0-9-]+)$/m.exec(certificate.subject)?.[1];
+  return anchoredCluster(certificate) ?? /^O=([a-z0-9-]+)$/m.exec(certificate.subject)?.[1];
 }
 
 const passphraseAdvice = 'Provide the passphrase of the CA: in a file, in the environment or as a systemd credential';

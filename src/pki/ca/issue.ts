@@ -8,19 +8,29 @@ import { oncePer } from '#model/core/once-per.ts';
 import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/certificates/lifetime.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
+import { createCsr } from '#pki/x509/csr.ts';
 import * as der from '#pki/x509/der.ts';
 import * as ext from '#pki/x509/extensions.ts';
 import { caIdOf, generateKey, keyIdentifier, publicKeyInfo } from '#pki/x509/keys.ts';
 import { writePem } from '#pki/x509/pem.ts';
-import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
+import { type SpiffeIdentity, spiffeId, trustDomain } from '#pki/spiffe.ts';
 
 /** An authority that can sign. */
 export interface Authority {
+  /** What follows its certificates in a chain: its own, and for an external CA the PKI's intermediates. */
   certPem: string;
+  /** Has its name, key id and validity. For an external CA it is the anchor, which has the validity of the whole chain. */
   certificate: X509Certificate;
   key: KeyObject;
   /** First 16 hex digits of the SHA-256 of the public key. */
   caId: string;
+  /** The root of the PKI that has signed an external CA. The cluster does not trust it. */
+  externalRootPem?: string;
+}
+
+/** Returns the certificate of a CA in PEM; for an external CA, followed by all of its issuers. */
+export function wholeChainOf({ certPem, externalRootPem = '' }: Authority): string {
+  return certPem + externalRootPem;
 }
 
 /** A new certificate, without its chain, and the facts that the store records about it. */
@@ -70,7 +80,8 @@ export function issueServerCertificate(
   return issue(issuer, {
     ...request,
     lifetimeMs: request.lifetimeMs ?? leafLifetimeMs,
-    subject: distinguishedName([ext.oids.commonName, request.name ?? 'PhotonCloud API']),
+    // If a certificate has only addresses, GnuTLS checks its common name against the name constraints of an external CA.
+    subject: ext.distinguishedName(request.name ? [ext.oids.commonName, request.name] : [ext.oids.organizationalUnit, 'PhotonCloud API']),
     extensions: [
       ext.basicConstraints(undefined),
       ext.keyUsage('digitalSignature'),
@@ -119,7 +130,7 @@ export function selfSigned(
       publicKey: privateKey,
       now,
       lifetimeMs,
-      subject: distinguishedName([ext.oids.commonName, name]),
+      subject: ext.distinguishedName([ext.oids.commonName, name]),
       extensions: [ext.basicConstraints(undefined), ext.keyUsage('digitalSignature'), ext.extendedKeyUsage('clientAuth')],
     },
   );
@@ -136,11 +147,52 @@ export function issueAuthority(
     publicKey: privateKey,
     now: request.now,
     lifetimeMs: authorityLifetimeMs,
-    // The id makes the name unique, so that chains of two generations are never mixed up by name.
-    subject: distinguishedName([ext.oids.organization, request.clusterId], [ext.oids.commonName, `PhotonCloud ${request.name} ${caId}`]),
-    extensions: [ext.basicConstraints({ pathLength: request.pathLength }), ext.keyUsage('keyCertSign', 'crlSign')],
+    subject: authorityName(request.clusterId, request.name, caId),
+    extensions: authorityExtensions(request.pathLength),
   });
   return { certPem, certificate: new X509Certificate(certPem), key: privateKey, caId };
+}
+
+/** The id makes the name unique, so that chains of two generations are never mixed up by name. */
+function authorityName(clusterId: string, name: string, caId: string): der.Asn1 {
+  return ext.distinguishedName([ext.oids.organization, clusterId], [ext.oids.commonName, `PhotonCloud ${name} ${caId}`]);
+}
+
+function authorityExtensions(pathLength: number): der.Asn1[] {
+  return [ext.basicConstraints({ pathLength }), ext.keyUsage('keyCertSign', 'crlSign')];
+}
+
+/** Returns the request for an external CA, in PEM. It asks only for servers: the cluster verifies its clients by the anchor. */
+export function requestAuthority(clusterId: string, key: KeyObject): string {
+  const extensions = [...authorityExtensions(0), ext.extendedKeyUsage('serverAuth')];
+  return createCsr(key, { subject: authorityName(clusterId, 'issuing CA', caIdOf(key)), extensions });
+}
+
+const anchorPrefix = `spiffe://${trustDomain}/`;
+
+/**
+ * Issues the anchor of an external CA, in PEM: a self-signed certificate with the name and the key of `signed`, which is DER. The PKI
+ * chooses that name, so a URI names the cluster. The anchor excludes the certificates of routes, whose host names deployers choose.
+ */
+export function issueAnchor(
+  signed: Uint8Array,
+  { clusterId, key, notAfter, now }: { clusterId: string; key: KeyObject; now: number; notAfter: number },
+): string {
+  const { subjectKeyId } = readCertificate(signed);
+  const extensions = [
+    ...authorityExtensions(0),
+    ext.subjectAltName({ uris: [anchorPrefix + clusterId] }),
+    // Not critical: Go, and so etcd and Caddy, would refuse a root with a critical constraint of this kind.
+    ext.extension(ext.oids.nameConstraints, false, ext.withoutRoutes),
+  ];
+  const lifetimeMs = Math.min(authorityLifetimeMs, notAfter - now);
+  const keyId = subjectKeyId === undefined ? undefined : Buffer.from(subjectKeyId, 'hex');
+  return issue({ key }, { publicKey: key, now, lifetimeMs, subject: subjectOf(signed), extensions, keyId }).certPem;
+}
+
+/** Returns the cluster that the anchor of an external CA names; undefined for any other certificate. */
+export function anchoredCluster({ subjectAltName = '' }: X509Certificate): string | undefined {
+  return new RegExp(`^URI:${anchorPrefix}([a-z0-9-]+)$`).exec(subjectAltName)?.[1];
 }
 
 interface ToIssue {
@@ -149,9 +201,14 @@ interface ToIssue {
   lifetimeMs: number;
   subject: der.Asn1;
   extensions: der.Asn1[];
+  /** Absent: derived from the key. */
+  keyId?: Buffer | undefined;
 }
 
-function issue(issuer: Authority | { key: KeyObject }, { publicKey, now, lifetimeMs, subject, extensions }: ToIssue): IssuedCertificate {
+function issue(
+  issuer: Authority | { key: KeyObject },
+  { publicKey, now, lifetimeMs, subject, extensions, keyId }: ToIssue,
+): IssuedCertificate {
   const from = 'certificate' in issuer ? issuerFacts(issuer) : { name: subject, keyId: undefined, validity: undefined };
   const validity = validityOf({ now, lifetimeMs, ...(from.validity && { issuer: from.validity }) });
   if (!validity)
@@ -160,7 +217,7 @@ function issue(issuer: Authority | { key: KeyObject }, { publicKey, now, lifetim
     });
   const serial = newSerial();
   const publicKeyDer = publicKeyInfo(publicKey);
-  const ownKeyId = keyIdentifier(publicKeyDer);
+  const ownKeyId = keyId ?? keyIdentifier(publicKeyDer);
   const algorithm = der.sequence(der.oid(ext.oids.ecdsaWithSha256));
   const all = [...extensions, ext.subjectKeyId(ownKeyId), ext.authorityKeyId(from.keyId ?? ownKeyId)];
   const body = der.sequence(
@@ -195,14 +252,15 @@ const issuerFacts = oncePer(readIssuerFacts);
 /** What a certificate copies from its issuer: the exact bytes of the name, the key id, and the limits of its validity. */
 function readIssuerFacts(issuer: Authority): IssuerFacts {
   const facts = readCertificate(issuer.certificate.raw);
-  const body = der.elementsOf(
-    der.elementsOf(der.parseDer(issuer.certificate.raw), der.tags.sequence, 'the authority')[0],
-    der.tags.sequence,
-    'the authority',
-  );
-  const name = body[5];
-  if (!name || facts.subjectKeyId === undefined) throw der.malformed('the authority has no subject or no key id');
-  return { name, keyId: Buffer.from(facts.subjectKeyId, 'hex'), validity: facts };
+  if (facts.subjectKeyId === undefined) throw der.malformed('the authority has no key id');
+  return { name: subjectOf(issuer.certificate.raw), keyId: Buffer.from(facts.subjectKeyId, 'hex'), validity: facts };
+}
+
+function subjectOf(authority: Uint8Array): der.Asn1 {
+  const [body] = der.elementsOf(der.parseDer(authority), der.tags.sequence, 'the authority');
+  const name = der.elementsOf(body, der.tags.sequence, 'the authority')[5];
+  if (!name) throw der.malformed('the authority has no subject');
+  return name;
 }
 
 /** 16 random bytes that begin with 0x40 to 0x7f: a positive number in its shortest DER form. */
@@ -214,13 +272,9 @@ function newSerial(): Buffer {
 
 /** The common name is the etcd user, and only etcd reads it: the mesh identifies peers by URI. */
 function clientName(clusterId: string, unit: string, client: StoreClient): der.Asn1 {
-  return distinguishedName(
+  return ext.distinguishedName(
     [ext.oids.organization, clusterId],
     [ext.oids.organizationalUnit, unit],
     [ext.oids.commonName, storeUser(clusterId, client)],
   );
-}
-
-function distinguishedName(...attributes: [id: string, value: string][]): der.Asn1 {
-  return der.sequence(...attributes.map(([id, value]) => der.setOf(der.sequence(der.oid(id), der.utf8String(value)))));
 }

@@ -1,6 +1,8 @@
 // The CA for routes with `tls: internal` (ADR 19).
 // Guarantees: it has a root of its own, which no program of the cluster trusts. A certificate has one host name, and is only for servers.
+// If an external CA issues it instead, the anchor of that CA excludes its subject (ADR 43).
 import { type KeyObject, X509Certificate } from 'node:crypto';
+import { routeName } from '#pki/x509/extensions.ts';
 import { caIdOf, readPrivateKey, writePrivateKey } from '#pki/x509/keys.ts';
 import { type Authority, issueAuthority, issueServerCertificate } from './issue.ts';
 
@@ -15,6 +17,8 @@ export function readRouteCa(value: Buffer): Authority {
   return { certPem: certificate.toString(), certificate, key, caId: caIdOf(key) };
 }
 
+/** Issues the certificate of a host, in PEM; that of an external CA with its chain. */
 export function issueForRoute(ca: Authority, request: { host: string; publicKey: KeyObject; now: number }): string {
-  return issueServerCertificate(ca, { ...request, name: 'PhotonCloud route', dns: [request.host], ips: [] }).certPem;
+  const { certPem } = issueServerCertificate(ca, { ...request, name: routeName, dns: [request.host], ips: [] });
+  return ca.externalRootPem === undefined ? certPem : certPem + ca.certPem;
 }

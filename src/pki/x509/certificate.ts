@@ -29,7 +29,9 @@ export interface CertificateFacts {
   /** Lower-case hex. */
   subjectKeyId: string | undefined;
   authorityKeyId: string | undefined;
-  /** Object identifiers of extensions that a reader must understand: the critical ones, and name constraints in any case. */
+  /** The DER of that extension, for `permitsName`. */
+  nameConstraints: Buffer | undefined;
+  /** Object identifiers of extensions that a reader must understand: the critical ones, and name constraints that may concern an identity. */
   critical: Set<string>;
 }
 
@@ -80,8 +82,13 @@ export function readCertificate(bytes: Uint8Array): CertificateFacts {
     names: read(ext.oids.subjectAltName, ext.readSubjectAltNames) ?? { uris: [], dns: [], ips: [], others: 0 },
     subjectKeyId: read(ext.oids.subjectKeyId, ext.readSubjectKeyId)?.toString('hex'),
     authorityKeyId: read(ext.oids.authorityKeyId, ext.readAuthorityKeyId)?.toString('hex'),
-    critical: new Set([...extensions].filter(([id, e]) => e.critical || id === ext.oids.nameConstraints).map(([id]) => id)),
+    nameConstraints: extensions.get(ext.oids.nameConstraints)?.value,
+    critical: new Set([...extensions].filter(([id, one]) => isBinding(id, one)).map(([id]) => id)),
   };
+}
+
+function isBinding(id: string, { critical, value }: ext.Extension): boolean {
+  return critical || (id === ext.oids.nameConstraints && !value.equals(der.encodeDer(ext.withoutRoutes)));
 }
 
 function algorithmOf(node: der.Asn1 | undefined, what: string): string {

@@ -18,9 +18,14 @@ export interface CertificateRequest {
   askedNames: { uris: string[]; dns: string[]; ips: string[]; others: number };
 }
 
-/** A PEM request for the key, with an empty subject and no attributes: the signer decides every field. */
-export function createCsr(privateKey: KeyObject): string {
-  const info = der.sequence(der.integer(Buffer.from([0])), der.sequence(), der.parseDer(publicKeyInfo(privateKey)), der.explicit(0));
+/** A PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides every field. */
+export function createCsr(privateKey: KeyObject, asked?: { subject: der.Asn1; extensions: der.Asn1[] }): string {
+  const info = der.sequence(
+    der.integer(Buffer.from([0])),
+    asked?.subject ?? der.sequence(),
+    der.parseDer(publicKeyInfo(privateKey)),
+    der.explicit(0, ...(asked ? [der.sequence(der.oid(oids.extensionRequest), der.setOf(der.sequence(...asked.extensions)))] : [])),
+  );
   const signature = sign('sha256', der.encodeDer(info), privateKey);
   return writePem(
     der.encodeDer(der.sequence(info, der.sequence(der.oid(oids.ecdsaWithSha256)), der.bitString(signature))),

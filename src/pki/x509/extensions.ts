@@ -26,7 +26,7 @@ export const oids = {
 export const keyUsageBits = { digitalSignature: 0, keyCertSign: 5, crlSign: 6 } as const;
 
 /** Tags of GeneralName. */
-const generalNames = { dns: 2, uri: 6, ip: 7 } as const;
+const generalNames = { dns: 2, directory: 4, uri: 6, ip: 7 } as const;
 
 /** `value`: the DER inside its OCTET STRING, for the `read…` functions. */
 export interface Extension {
@@ -88,6 +88,19 @@ export function subjectAltName(names: { uris?: readonly string[]; dns?: readonly
   return extension(oids.subjectAltName, false, der.sequence(...encoded));
 }
 
+/** A name, from the object identifiers of its attributes and their values. */
+export function distinguishedName(...attributes: [id: string, value: string][]): Asn1 {
+  return der.sequence(...attributes.map(([id, value]) => der.setOf(der.sequence(der.oid(id), der.utf8String(value)))));
+}
+
+/** The common name, and the whole subject, of each certificate for a route. */
+export const routeName = 'PhotonCloud route';
+
+/** The value of nameConstraints that excludes the certificates of routes. */
+export const withoutRoutes = der.sequence(
+  der.explicit(1, der.sequence(der.explicit(generalNames.directory, distinguishedName([oids.commonName, routeName])))),
+);
+
 // ---------------------------------------------------------------- reading
 
 /** Extensions by object identifier. `node` is the SEQUENCE OF Extension. */
@@ -145,6 +158,35 @@ export function readSubjectKeyId(value: Uint8Array): Buffer {
 export function readAuthorityKeyId(value: Uint8Array): Buffer | undefined {
   const first = der.elementsOf(der.parseDer(value), der.tags.sequence, 'authorityKeyIdentifier')[0];
   return der.isContext(first, 0) ? der.contentOf(first, 'the key id of authorityKeyIdentifier') : undefined;
+}
+
+/** Checks a host name or an address against the value of nameConstraints, if there is one (RFC 5280 §4.2.1.10). Throws `certificate_invalid`. */
+export function permitsName(value: Uint8Array | undefined, name: string): boolean {
+  const what = 'nameConstraints';
+  const lists = value ? der.elementsOf(der.parseDer(value), der.tags.sequence, what) : [];
+  const address = isIP(name) === 0 ? undefined : ipBytes(name);
+  const [permitted = [], excluded = []] = [0, 1].map((tag) =>
+    lists
+      .flatMap((list) => (der.isContext(list, tag) ? der.contextElementsOf(list, tag, what) : []))
+      .map((subtree) => der.elementsOf(subtree, der.tags.sequence, what)[0])
+      .flatMap((base) => (der.isContext(base, address ? generalNames.ip : generalNames.dns) ? [der.contentOf(base, what)] : [])),
+  );
+  const covers = (base: Buffer): boolean => (address ? isInNetwork(address, base) : isInDomain(name, base.toString('latin1')));
+  return (permitted.length === 0 || permitted.some(covers)) && !excluded.some(covers);
+}
+
+/** `network`: an address, then its mask. */
+function isInNetwork(address: Buffer, network: Buffer): boolean {
+  const { length } = address;
+  return (
+    network.length === 2 * length && address.every((byte, at) => ((byte ^ network.readUInt8(at)) & network.readUInt8(length + at)) === 0)
+  );
+}
+
+/** A leading dot leaves out the domain itself. */
+function isInDomain(host: string, domain: string): boolean {
+  const suffix = domain === '' || domain.startsWith('.') ? domain : `.${domain}`;
+  return (domain.startsWith('.') ? host : `.${host}`).toLowerCase().endsWith(suffix.toLowerCase());
 }
 
 function asciiOf(node: Asn1, what: string): string {

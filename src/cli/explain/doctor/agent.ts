@@ -5,7 +5,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { type ContainerEngineName, engineSocketOf } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
-import { caIdOf } from '#pki/x509/keys.ts';
+import { rootIdOf } from '#pki/ca/authority.ts';
 import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
 import { isKnown } from '#plan/core/finding.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
@@ -92,7 +92,7 @@ export async function gatherAgent(settings: AgentSettings, nowMs: number): Promi
       await nodeHolder({ clusterId, kind: 'node', name: nodeId }, paths.identity, nowMs),
       ...(await serviceHolders(clusterId, paths, nowMs)),
     ],
-    roots: await known(async () => (await rootsIn(paths.bundle)).map(({ publicKey }) => caIdOf(publicKey))),
+    roots: await known(async () => (await rootsIn(paths.bundle)).map(rootIdOf)),
     machine: await gatherMachine(settings),
   };
 }

@@ -98,7 +98,7 @@ export const accessTexts: CommandTexts = {
     args: { operation: 'name of the operation, such as deploy-stack' },
     examples: { 'Check that a token may deploy a stack': 'auth can-i deploy-stack --stack shop' },
   },
-  audit: { summary: 'read the audit log: which user changed what', guides: ['certificates'] },
+  audit: { summary: 'read the audit log: which user changed what', guides: ['audit-log'] },
   'audit list': {
     summary: 'list the audit log, oldest first',
     examples: {

@@ -46,7 +46,7 @@ export const clusterTexts: CommandTexts = {
   cert: {
     summary: 'manage the internal certificates and the CA',
     text: 'Manage the certificates with which nodes and services know each other. For the certificates of domains, see `tls`.',
-    guides: ['certificates'],
+    guides: ['certificates', 'external-ca'],
   },
   'cert list': {
     summary: 'list certificates and CAs, with holder and expiry',
@@ -81,7 +81,14 @@ export const clusterTexts: CommandTexts = {
   },
   'cert rotate-ca': {
     summary: 'replace the CA without interrupting calls',
-    examples: { 'Start a rotation': 'cert rotate-ca', 'Show its progress': 'cert rotate-ca --status' },
+    examples: {
+      'Start a rotation': 'cert rotate-ca',
+      'Show its progress': 'cert rotate-ca --status',
+      'Write a request for your own PKI': 'cert rotate-ca --ca-csr ca.csr',
+      'Start a rotation with its answer': 'cert rotate-ca --signed-ca cluster-ca.crt company-root.crt',
+      'Leave that PKI': 'cert rotate-ca --self-signed',
+    },
+    guides: ['certificates', 'external-ca'],
   },
   'cert init': { summary: 'create the CA of a cluster that has none', examples: { 'Create it in the default directory': 'cert init' } },
   store: {

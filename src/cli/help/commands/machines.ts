@@ -11,9 +11,11 @@ export const machineTexts: CommandTexts = {
       'Create a cluster': 'install',
       'Only check the machine': 'install --dry-run',
       'Create a cluster that spans several sites': 'install --network wireguard',
+      'Write a request, so that your own PKI signs the CA': 'install --ca-csr ca.csr',
+      'Create the cluster with its answer': 'install --signed-ca cluster-ca.crt company-root.crt',
       'Restore a lost cluster from its backups': 'install --restore https://s3.example.com/backups --machines-are-off',
     },
-    guides: ['firewall', 'sites', 'disaster-recovery'],
+    guides: ['firewall', 'sites', 'external-ca', 'disaster-recovery'],
   },
   uninstall: {
     summary: 'remove PhotonCloud from this machine',

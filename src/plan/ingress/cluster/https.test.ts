@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
+import { internalCa } from '#model/secrets/secrets.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function serving(...routes: NonNullable<Service['routes']>): ModelCluster {
@@ -23,6 +24,23 @@ test('by default only the names that the ACME server can certify have HTTPS', ()
   assert.deepEqual(hostsOf(cluster), ['shop.com acme']);
   cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), acme: { directory: 'https://ca.internal/dir' } });
   assert.deepEqual(hostsOf(cluster), ['intranet acme', 'shop.com acme', 'shop.internal acme']);
+});
+
+test('the version of the internal CA changes with each external CA that signs, and with no other CA', () => {
+  const cluster = serving({ host: 'shop.internal', tls: 'internal' });
+  const at = '2026-12-01T00:00:00Z';
+  const versions = [{ version: 'a'.repeat(16), created_at: at, created_by: 'anna' }];
+  cluster.put('secret', { ...internalCa, versions }, internalCa.scope, internalCa.name);
+  const versionWith = (id: string, external: { external_issuer?: string } = {}) => {
+    const facts = { ca_id: id, fingerprint_sha256: '0'.repeat(64), not_after: at, since: at };
+    cluster.put('ca', { authorities: [{ ...facts, ...external, role: 'issuing', state: 'signing' }] });
+    return httpsOf(cluster)?.internal_ca;
+  };
+  assert.deepEqual([versionWith('one'), versionWith('two')], ['a'.repeat(16), 'a'.repeat(16)]);
+  const external = ['three', 'four'].map((id) => versionWith(id, { external_issuer: 'CN=Example' }));
+  assert.equal(new Set(['a'.repeat(16), ...external]).size, 3);
+  cluster.putText(cluster.key('secret', internalCa.scope, internalCa.name), '{}');
+  assert.equal(httpsOf(cluster)?.internal_ca, external[1]);
 });
 
 test('a lost node stays a peer, and a node with an unverified address is none', () => {

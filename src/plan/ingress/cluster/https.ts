@@ -2,9 +2,11 @@
 // Guarantees: a host has one source on all nodes, that of its oldest service. The host of a kept route keeps its published source. The
 // result does not depend on the health of nodes, as each change reloads Caddy.
 import { isNumericHost } from '#model/core/address.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import type { ClusterMeta, IngressTable, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
+import { signingCa } from '#plan/certificates/ca-record.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { internalCa, secretScopeOf } from '#model/secrets/secrets.ts';
@@ -50,12 +52,20 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
   return [...decided.values()].flatMap(({ source }) => source ?? []).sort((a, b) => (a.host < b.host ? -1 : 1));
 }
 
+/** Returns a version that changes with the issuers of `tls: internal`: the CA of the routes, and an external CA while it signs. */
+function issuerVersion(context: PlanContext, published: string | undefined): string | undefined {
+  const version = currentVersion(context, internalCa, published);
+  const record = context.snapshot.tables.authorities?.record;
+  const signing = record && signingCa(record);
+  // Half of each, so that the result is the same if `version` is the published one.
+  return version && signing?.external_issuer !== undefined ? version.slice(0, 8) + sha256Hex(signing.ca_id).slice(0, 8) : version;
+}
+
 /** Returns the part `https` of a node's table. `serving`: the ids of all ingress nodes. */
 export function httpsOf(context: PlanContext, nodeId: string, hosts: Https['hosts'], serving: readonly string[]): Https | undefined {
   const { ingress, meta, nodes } = context.snapshot.tables;
   if (hosts.length === 0) return undefined;
-  const ca =
-    hosts.some(({ tls }) => tls === 'internal') && currentVersion(context, internalCa, ingress.get(nodeId)?.record.https?.internal_ca);
+  const ca = hosts.some(({ tls }) => tls === 'internal') && issuerVersion(context, ingress.get(nodeId)?.record.https?.internal_ca);
   const always = { hosts, ...(ca && { internal_ca: ca }) };
   if (!hosts.some(({ tls }) => tls === 'acme')) return { ...always, peers: [] };
   const acme = meta ? meta.record.acme : ingress.get(nodeId)?.record.https?.acme;

@@ -1,0 +1,127 @@
+// Checks the certificate that an external PKI has issued for the cluster's CA, and makes a generation of it (ADR 43).
+// Guarantees: the root of the generation is a self-signed certificate for the CA's own key, so the cluster trusts nothing else that the PKI
+// issues. That root expires with the first certificate of the chain that does. Writes nothing.
+import type { KeyObject, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { isIP } from 'node:net';
+import { duplexPair } from 'node:stream';
+import { connect, createSecureContext, TLSSocket } from 'node:tls';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
+import { readCertificate, readCertificates } from '#pki/x509/certificate.ts';
+import { keyUsageBits, oids, permitsName } from '#pki/x509/extensions.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import { isIssuedBy, oneLine } from '#pki/verify.ts';
+import { type Authorities, generationOf } from './authority.ts';
+import { type Authority, issueAnchor, issueServerCertificate, wholeChainOf } from './issue.ts';
+
+/** With the API's own certificate and the cluster's root instead of the PKI's, this is the most that a client of the cluster reads. */
+const maxChain = 5;
+/** Routes refuse a certificate with less than 30 days left, and a rotation takes time too. */
+const minLifetimeDays = 60;
+
+/** What the PKI's answer is checked against. */
+export interface ExternalRequest {
+  clusterId: string;
+  key: KeyObject;
+  /** Host names and addresses of the API. */
+  names: readonly string[];
+  /** Milliseconds since 1970. */
+  now: number;
+}
+
+const refused = (message: string, ask: string): PhotonError =>
+  new PhotonError('invalid_argument', message, { where: '--signed-ca', next: `Nothing was changed. Ask the PKI for ${ask}` });
+
+/** Returns the generation for the PKI's certificates, which may have any order. Throws `invalid_argument`, with what to ask the PKI for. */
+export async function externalGeneration(certificates: readonly X509Certificate[], request: ExternalRequest): Promise<Authorities> {
+  const { clusterId, key, names, now } = request;
+  const chain = chainOf(certificates, key);
+  for (const [below, certificate] of chain.entries()) checkAuthority(certificate, below, request);
+  const notAfter = Math.min(...chain.map(({ validToDate }) => validToDate.getTime()));
+  const generation = generationOf(issueAnchor(chain[0].raw, { clusterId, key, now, notAfter }), chain.join(''), key);
+  await tryHandshake(generation.issuing, names, now);
+  return generation;
+}
+
+/** Checks whether the name constraints of a CA and of its issuers allow a host name or an address. The cluster's own CAs allow all. */
+export function mayCertify(authority: Authority, name: string): boolean {
+  return readCertificates(wholeChainOf(authority)).every((bytes) => permitsName(readCertificate(bytes).nameConstraints, name));
+}
+
+/** Returns the certificate of the key, then its issuers up to a root. */
+function chainOf(certificates: readonly X509Certificate[], key: KeyObject): [X509Certificate, ...X509Certificate[]] {
+  // A bundle may also have the previous certificate of a renewed CA.
+  const latestFirst = certificates.toSorted((a, b) => b.validToDate.getTime() - a.validToDate.getTime());
+  let last = latestFirst.find((one) => one.checkPrivateKey(key));
+  if (!last)
+    throw refused('no certificate is for the key of the request', 'a certificate for the request that --ca-csr writes on this machine');
+  const chain: [X509Certificate, ...X509Certificate[]] = [last];
+  do {
+    const at: X509Certificate = last;
+    const issuers = latestFirst.filter((one) => !chain.includes(one) && isIssuedBy(at, one));
+    last = issuers.find((one) => isIssuedBy(one, one)) ?? issuers[0];
+    if (!last)
+      throw refused(
+        `the certificate of the issuer ${oneLine(at.issuer)} is missing`,
+        'its whole chain with the root, and name those files too',
+      );
+    if (chain.push(last) > maxChain)
+      throw refused(`the chain has more than ${maxChain} certificates`, 'a certificate from a CA nearer to its root');
+  } while (!isIssuedBy(last, last));
+  return chain;
+}
+
+/** `below`: the number of CAs below this one; 0 for the cluster's. */
+function checkAuthority(certificate: X509Certificate, below: number, { names, now }: ExternalRequest): void {
+  const fail = (problem: string, ask: string): never => {
+    const whose = below === 0 ? 'the signed certificate' : `the issuer ${oneLine(certificate.subject)}`;
+    throw refused(`${whose} ${problem}`, `${below === 0 ? 'a certificate' : 'a chain'} ${ask}`);
+  };
+  const readable = <T>(read: () => T): T => {
+    try {
+      return read();
+    } catch (thrown) {
+      return fail(`is unreadable: ${asPhotonError(thrown).message}`, 'of X.509 version 3, with basicConstraints CA:TRUE');
+    }
+  };
+  const { basicConstraints, extendedKeyUsage, keyUsage, nameConstraints, notAfter, notBefore } = readable(() =>
+    readCertificate(certificate.raw),
+  );
+  if (!basicConstraints?.authority) fail('is not a CA', 'with basicConstraints CA:TRUE, as for a subordinate CA');
+  if (keyUsage?.has(keyUsageBits.keyCertSign) === false) fail('may not sign certificates', 'with keyUsage keyCertSign');
+  if (extendedKeyUsage?.has(oids.serverAuth) === false)
+    fail('is not for TLS servers', 'with extendedKeyUsage serverAuth, or without that extension');
+  if ((basicConstraints?.pathLength ?? below) < below)
+    fail(
+      `has pathlen:${basicConstraints?.pathLength}, and this chain needs ${below}`,
+      'that allows one more CA: its root may have to sign the request',
+    );
+  if (notBefore > now) fail(`is valid from ${timestamp(notBefore)}, and this clock shows ${timestamp(now)}`, 'that is valid now, or wait');
+  if (notAfter < now + minLifetimeDays * dayMs)
+    fail(`is valid only until ${timestamp(notAfter)}`, `that is valid for at least ${minLifetimeDays} more days, better for years`);
+  const forbidden = readable(() => names.filter((name) => !permitsName(nameConstraints, name))).join(', ');
+  if (forbidden !== '') fail(`has name constraints that forbid ${forbidden}, where the API is reached`, `that permits ${forbidden}`);
+}
+
+/** Lets OpenSSL verify a certificate for the API as a client would that trusts only the PKI's root. It also knows weak keys and digests. */
+async function tryHandshake(issuing: Authority, names: readonly string[], now: number): Promise<void> {
+  const { privateKey: publicKey, privateKeyPem: key } = generateKey();
+  const [dns, ips] = [names.filter((name) => isIP(name) === 0), names.filter((name) => isIP(name) !== 0)];
+  const cert = issueServerCertificate(issuing, { dns, ips, publicKey, now }).certPem + issuing.certPem;
+  const [near, far] = duplexPair();
+  try {
+    const server = new TLSSocket(far, { isServer: true, secureContext: createSecureContext({ cert, key }) });
+    const client = connect({ socket: near, ca: issuing.externalRootPem, checkServerIdentity: () => undefined });
+    server.on('error', (error: Error) => client.destroy(error));
+    await once(client, 'secureConnect');
+  } catch (thrown) {
+    throw refused(
+      `TLS clients would refuse the certificates of this CA: ${(thrown as Error).message}`,
+      'a chain with SHA-256 or better, RSA keys of 2048 bits or more, no unknown critical extension, and name constraints only for DNS names and addresses',
+    );
+  } finally {
+    near.destroy();
+    far.destroy();
+  }
+}

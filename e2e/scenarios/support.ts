@@ -353,12 +353,13 @@ export async function watchWrites(cluster: Stored & { dir: string }): Promise<{ 
 
 // ---------------------------------------------------------------- demos
 
-/** Runs e2e/demo/NAME.ts without a terminal, and fails if one of its checks fails. */
-export async function demoPasses(name: string, env: Record<string, string> = {}): Promise<void> {
+/** Runs e2e/demo/NAME.ts without a terminal, and returns its output. Fails if one of its checks fails. */
+export async function demoPasses(name: string, env: Record<string, string> = {}): Promise<string> {
   const out = await run(process.execPath, [join(import.meta.dirname, '../demo', `${name}.ts`)], { env });
   assert.equal(out.code, 0, `${out.stdout}\n${out.stderr}`);
   assert.match(out.stdout, /The demo passed\./);
   assert.match(out.stdout, /spiffe:\/\/photoncloud\/[\w-]+\/service\/apigateway/, 'the peer, from the handshake');
+  return out.stdout;
 }
 
 // ---------------------------------------------------------------- clusters

@@ -9,10 +9,10 @@ import { demoPasses } from '#e2e/scenarios/support.ts';
 /** Checks that the output has the lines of docs/demo.svg, in their order. The picture is written by hand, and starts with the command. */
 function assertPictureShows(output: string): void {
   const picture = readFileSync(join(import.meta.dirname, '../../../docs/demo.svg'), 'utf8');
-  const [, ...lines] = [...picture.matchAll(/<text .*?>(.*)<\/text>/g)].map(([, line = '']) => line).filter((line) => line !== '…');
+  const [, ...lines] = [...picture.matchAll(/<text .*?>(.*)<\/text>/g)].map(([, line = '']) => line);
   assert.notEqual(lines.length, 0);
   let at = 0;
-  for (const line of lines) {
+  for (const line of lines.flatMap((one) => one.split('…'))) {
     at = output.indexOf(line, at);
     assert.notEqual(at, -1, `docs/demo.svg shows a line that the demo does not print there: ${line}\n${output}`);
   }

@@ -30,7 +30,10 @@ test('harmless habits become our commands, and keep their arguments and options'
     'logs -f -n5 --since 1h deployment/web': 'logs -f -n5 --since 1h web',
     'cordon node-1': 'node cordon node-1',
     'help cron': 'explain cron',
-    'help ps': 'get instances --help',
+    'help ps': 'get --help',
+    'stack help deploy': 'stack deploy --help',
+    'help exec web rm -r /data': 'exec --help',
+    'help secret set key --stack': 'secret set --help',
   }))
     assert.equal(translate(habit), ours);
 });

@@ -185,7 +185,10 @@ export function translateHabits(program: Command, args: readonly string[]): read
   if (words[depth] === 'help' && command.commands.length > 0) {
     const at = places[depth] ?? 0;
     const isTopic = depth === 0 && words.length > 1 && !subcommand(program, words[1]) && !habitOf(program, words.slice(1));
-    return isTopic ? args.with(at, 'explain') : translateHabits(program, [...args.toSpliced(at, 1), '--help']);
+    if (isTopic) return args.with(at, 'explain');
+    // Only the command's own words stay: after further ones, `--help` could be a value, or an argument of the program that `exec` runs.
+    const ours = translateHabits(program, words.toSpliced(depth, 1));
+    return [...ours.slice(0, commandOf(program, ours).depth), '--help'];
   }
   const subject = subjectOf(words.slice(0, depth).join(' '), words[depth] ?? '');
   if (subject !== undefined) return args.with(places[depth] ?? 0, subject);

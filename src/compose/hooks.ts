@@ -6,6 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 import { imageOf } from './build.ts';
 import { wordsOf } from './command-line.ts';
 import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf, withFields } from './file/part.ts';
+import { hasSchedule } from './lifecycle.ts';
 import { type Rule, variablesOf } from './scope.ts';
 
 export const postStart: Rule = (part, scope) => {
@@ -28,12 +29,14 @@ export const postStart: Rule = (part, scope) => {
 };
 
 /** Refuses the hooks that `withPreStartJobs` can't convert. */
-export const preStart: Rule = (part, { keys, report }) => {
+export const preStart: Rule = (part, { at, keys, report }) => {
   for (const item of itemsOf(part))
     if (isOn(fieldsOf(item).get('per_replica')))
       report('refused', item, 'pre_start.per_replica', 'as with Docker Compose, a hook runs once for all replicas; remove the key');
   if (itemsOf(part).length > 0 && textOf(fieldsOf(keys.get('deploy')).get('mode')) === 'global')
     report('refused', part, 'pre_start', 'a hook runs on one machine, and a global service on all; call it in the command');
+  if (itemsOf(part).length > 0 && hasSchedule(at))
+    report('refused', part, 'pre_start', 'a hook runs at a deployment, not before each run of a cron job; call it in the command');
   return {};
 };
 

@@ -9,6 +9,9 @@ export function hasSchedule(service: Part | undefined): boolean {
   return fieldsOf(fieldsOf(service).get('x-photoncloud')).has('schedule');
 }
 
+const isCronJob = (name: string, model: Part): boolean => hasSchedule(fieldsOf(fieldsOf(model).get('services')).get(name));
+const neverStarted = 'it is a cron job, which a deployment does not start; remove this dependency';
+
 /** Converts `depends_on` to `after_started`, or to `after`, which waits for readiness or for the success of a job. */
 export const dependsOn: Rule = (part, { project, report }) => {
   const piece: Piece = {};
@@ -18,8 +21,7 @@ export const dependsOn: Rule = (part, { project, report }) => {
     if (restarts && isOn(restarts)) report('ignored', restarts, `depends_on.${name}.restart`, 'apps reconnect by themselves');
     const record = project.names.get(name)?.record;
     const field = ['', 'service_started'].includes(textOf(keys.get('condition'))) ? 'after_started' : 'after';
-    if (hasSchedule(fieldsOf(fieldsOf(project.model).get('services')).get(name)))
-      report('refused', condition, `depends_on.${name}`, 'it is a cron job, which a deployment does not start; remove this dependency');
+    if (isCronJob(name, project.model)) report('refused', condition, `depends_on.${name}`, neverStarted);
     else if (record !== undefined) piece[field] = [...(piece[field] ?? []), record];
     else if (!keys.has('required') || isOn(keys.get('required')))
       report('refused', condition, `depends_on.${name}`, 'there is no such service, or its profile is not enabled; add --profile');
@@ -32,6 +34,7 @@ export const links: Rule = (part, { keys, project, report }) => {
     const [name = '', alias = name] = textOf(item).split(':');
     const record = project.names.get(name);
     if (record === undefined) report('refused', item, `links: ${name}`, 'there is no such service');
+    else if (isCronJob(name, project.model)) report('refused', item, `links: ${name}`, neverStarted);
     else if (!isReachedAs(record, alias)) report('ignored', item, `the alias ${alias}`, `calls must use ${record.record}`);
     return record === undefined || fieldsOf(keys.get('depends_on')).has(name) ? [] : [record.record];
   });

@@ -42,7 +42,7 @@ test('without a cluster, explain lists topics and kinds, and shows a topic by ea
   assert.equal(code, 0);
   assert.match(out, /\n {2}cron-job +run a command on a schedule\n.*Kinds that users write:\n {2}cluster, node/s);
   for (const line of out.split('\n')) assert.ok(line.length <= 80, line);
-  assert.match(explain('Cron'), /apply -f FILE.*kind: Job.*photoncloud-ctl job list.*explain service\.schedule/s);
+  assert.match(explain('Cron'), /In compose\.yaml.*schedule: .*photoncloud-ctl job list.*explain service\.schedule/s);
 });
 
 test('a field has its type, default and description from the schema, also inside a list', () => {

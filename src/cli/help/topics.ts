@@ -98,12 +98,14 @@ volumes:
   'cron-job': {
     summary: 'run a command on a schedule',
     aliases: ['cron', 'cronjob', 'cron-jobs', 'schedule'],
-    text: 'A compose file cannot define a cron job, so write a manifest. Each run starts a new container. With `stack`, the job calls the services of that stack by their names, and can use its secrets; but `stack deploy --prune` and a deployment from git delete it.',
-    manifest: `kind: Job
-name: shop-report
-stack: shop # optional
-run: { image: example/web:1, args: [./manage.py, report] }
-schedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }`,
+    text: 'A service with a `schedule` is a cron job. Each run starts a new container, which calls the services of its stack by their names. Without `deadline_s`, a run that hangs blocks all later ones.',
+    compose: `services:
+  report:
+    image: example/web:1
+    command: [./manage.py, report]
+    x-photoncloud:
+      schedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }
+      job: { deadline_s: 3600 }`,
     examples: { 'See when it runs next': 'job list', 'Run it now': 'job run shop-report', 'Read its output': 'job logs shop-report' },
     fields: ['service.schedule', 'service.job'],
     guides: ['cron-jobs'],

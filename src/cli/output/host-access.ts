@@ -63,14 +63,22 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
   return ask && /^y(es)?$/i.test((await ask(`${question} [y/N] `)).trim());
 }
 
-/** Runs an operation. If it throws `unconfirmed`, shows that message at a terminal, and runs it again if the user agrees. */
+/**
+ * Runs an operation. If it throws `unconfirmed`, shows that message at a terminal, and runs it again if the user agrees. If the message has
+ * changed while the user was reading it, asks again.
+ */
 export async function withConfirmation<R>(terminal: Terminal, yes: boolean, operation: (confirm: boolean) => Promise<R>): Promise<R> {
-  try {
-    return await operation(yes);
-  } catch (thrown) {
-    if (!(thrown instanceof PhotonError) || thrown.code !== 'unconfirmed' || !terminal.ask) throw thrown;
-    if (await confirm(terminal, `${visible([thrown.where ?? [], thrown.message].flat().join(': '))}\nContinue?`)) return operation(true);
-    throw new PhotonError('unconfirmed', 'nothing was changed');
+  for (let accepted: string | undefined; ; ) {
+    try {
+      return await operation(yes);
+    } catch (thrown) {
+      if (!(thrown instanceof PhotonError) || thrown.code !== 'unconfirmed' || !terminal.ask) throw thrown;
+      const effect = visible([thrown.where ?? [], thrown.message].flat().join(': '));
+      if (effect === accepted) return operation(true);
+      const question = `${accepted === undefined ? '' : 'This has changed meanwhile:\n'}${effect}\nContinue?`;
+      if (!(await confirm(terminal, question))) throw new PhotonError('unconfirmed', 'nothing was changed');
+      accepted = effect;
+    }
   }
 }
 

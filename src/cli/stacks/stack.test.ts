@@ -338,6 +338,42 @@ test('a service with a schedule is a cron job, which a deployment neither starts
   assert.equal(await settle(context, deploy(context, alone, ['--wait'], 'nightly')), 0, context.printed.err);
   assert.equal(await deploy(context, `services: { web: { image: "web:1", depends_on: [report] }, ${report} }`), 2);
   assert.match(context.printed.err, /depends_on\.report.*it is a cron job/);
+  assert.equal(await deploy(context, `services: { web: { image: "web:1", links: [report] }, ${report} }`), 2);
+  assert.match(context.printed.err, /links: report.*it is a cron job/);
+  assert.equal(await deploy(context, alone.replace('restart: always', 'pre_start: [{ command: [fetch] }]')), 2);
+  assert.match(context.printed.err, /pre_start.*not before each run of a cron job/);
+});
+
+test('a cron job that runs or is paused leaves its stack ready, and stack stop says that it continues', async () => {
+  const context = await cluster();
+  const withJob = (paused: boolean): string =>
+    `services: { web: { image: "web:1" }, report: { image: "web:1", x-photoncloud: { schedule: { cron: "@daily", paused: ${paused} } } } }`;
+  const stateOfStack = async () => (await context.ops.listStacks())[0]?.state;
+  assert.equal(await deploy(context, withJob(true)), 0, context.printed.err);
+  await becomeReady(context, 'shop-web');
+  assert.equal(await stateOfStack(), 'ready');
+  assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
+  assert.match(context.printed.out, /^shop-report +stopped .*its schedule is paused/m);
+
+  assert.equal(await deploy(context, withJob(false)), 0, context.printed.err);
+  assert.equal(await ctl(context, 'job', 'run', 'shop-report', '--detach'), 0, context.printed.err);
+  assert.equal(await stateOfStack(), 'ready');
+  assert.equal(await ctl(context, 'stack', 'stop', 'shop'), 0);
+  assert.match(context.printed.err, /cron jobs still run on their schedule: shop-report\./);
+});
+
+test('if a stack gets another service while delete asks, it asks again, and a refusal deletes nothing', async () => {
+  const context = await cluster();
+  assert.equal(await deploy(context, 'services: { web: { image: "web:1" } }'), 0);
+  const questions: string[] = [];
+  const ask = async (question: string): Promise<string> => {
+    if (questions.push(question) > 1) return 'n';
+    await deploy(context, 'services: { web: { image: "web:1" }, db: { image: "web:1" } }');
+    return 'y';
+  };
+  await assert.rejects(ctl({ ...context, terminal: { ...context.terminal, ask } }, 'stack', 'delete', 'shop'), { code: 'unconfirmed' });
+  assert.match(questions[1] ?? '', /^This has changed meanwhile:\n.*2 services: shop-db, shop-web/);
+  assert.equal((await list(context, 'service')).length, 2);
 });
 
 test('update_config without an order gets a note about downtime', async () => {

@@ -6,6 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
 import { type Changed, changeRecord } from '#ops/store/change.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { pausedError, restartService } from '#ops/apps/rollouts.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
@@ -52,6 +53,8 @@ export async function* stackVariables(
   });
 }
 
+const toPause = 'To pause one, add paused: true to its schedule with: photoncloud-ctl edit service NAME';
+
 /** Selects the services with permanent instances. Throws `invalid_argument` if another one is named. */
 async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const selected = yield* selectServices(context, part);
@@ -60,7 +63,7 @@ async function* selectPermanent(context: OpContext, part: StackPart): AsyncGener
   if (!other || !part.services?.length) return selected.filter((one) => !others.includes(one));
   throw new PhotonError('invalid_argument', other.run ? 'is a job' : 'has no run', {
     where: `service/${other.name}`,
-    ...(other.run && { next: `To run it: photoncloud-ctl job run ${other.name}` }),
+    ...(other.run && { next: `To run it: photoncloud-ctl job run ${other.name}${other.schedule ? `. ${toPause}` : ''}` }),
   });
 }
 
@@ -73,6 +76,11 @@ async function inOrder<T, R>(items: readonly T[], change: (item: T) => Promise<R
 /** Stops the instances of a stack. The services keep their `replicas` and their data. @role deployer for stacks, changes */
 export async function* stopStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectPermanent(context, part);
+  // A user who stops a whole stack expects that nothing writes to its data.
+  const others = part.services?.length ? [] : await readRecords(context, 'service');
+  const cronJobs = others.filter(({ schedule, stack }) => stack === part.stack && schedule && !schedule.paused).map(({ name }) => name);
+  if (cronJobs.length > 0)
+    yield { type: 'warning', message: `These cron jobs still run on their schedule: ${cronJobs.join(', ')}. ${toPause}` };
   return await inOrder(services, ({ name }) => changeRecord(context, 'service', [name], (service) => ({ ...service, stopped: true })));
 }
 

@@ -26,7 +26,11 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([stack, services]) => {
       const own = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
-      return { stack, ready: own.filter(isDone).length, services: own.length, state: services.length === 0 ? 'waiting' : worstOf(own) };
+      // A cron job that runs, or is paused, says nothing about the other services.
+      const cronJobs = recordsIn(services).flatMap(({ name, schedule }) => (schedule ? name : []));
+      const deciding = own.filter(({ service, state }) => state === 'failed' || !cronJobs.includes(service));
+      const state = services.length === 0 ? 'waiting' : worstOf(deciding.length > 0 ? deciding : own);
+      return { stack, ready: own.filter(isDone).length, services: own.length, state };
     });
 }
 

@@ -76,7 +76,9 @@ function programOf(service: Service): string {
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   const common = { service: job.name, desired: 1, image: programOf(job) };
   const last = lastRun(runs);
-  if (!last && job.schedule) return { ...common, state: job.schedule.paused ? 'stopped' : 'scheduled', ready: 0 };
+  if (job.schedule?.paused && (!last || runProgress(last).state === 'done'))
+    return { ...common, state: 'stopped', ready: 0, reason: 'its schedule is paused' };
+  if (!last && job.schedule) return { ...common, state: 'scheduled', ready: 0 };
   if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
   const { state, text } = runProgress(last);
   if (state === 'done') return { ...common, state: 'succeeded', ready: 1 };

@@ -12,7 +12,7 @@ import { type DirectRole, directRoles } from '#plan/access/access-roles.ts';
 export function addStoreCommands(program: Command, env: Environment): void {
   const store = program.command('store');
   addMovingCommands(store);
-  addUpkeepCommands(store);
+  addUpkeepCommands(store, env);
   caOptions(store.command('secure'))
     .option('--out <dir>', 'directory for the files of the etcd members', './etcd-tls')
     .option('--member-dir <dir>', 'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)')
@@ -64,14 +64,17 @@ function addMovingCommands(store: Command): void {
     .runOnStore((context, options) => copyStore(context, options));
 }
 
-function addUpkeepCommands(store: Command): void {
+function addUpkeepCommands(store: Command, env: Environment): void {
   const loadMaintenance = () => import('./maintenance.ts');
   store.command('status').runOnStore(async (context) => (await loadMaintenance()).storeStatus(context));
-  store
-    .command('compact')
+  caOptions(store.command('compact'))
     .argument('[revision]', 'revision, as store status prints it', parseRevision)
-    .runOnStore(async (context, revision) => (await loadMaintenance()).compactStore(context, revision));
-  store.command('defrag').runOnStore(async (context) => (await loadMaintenance()).defragmentStore(context));
+    .runOnStore(async (context, revision, options) =>
+      (await loadMaintenance()).compactStore(context, await sourceOf(options, env), revision),
+    );
+  caOptions(store.command('defrag')).runOnStore(async (context, options) =>
+    (await loadMaintenance()).defragmentStore(context, await sourceOf(options, env)),
+  );
 }
 
 function parseRevision(text: string): number {
@@ -86,7 +89,7 @@ export function explainDenied(thrown: unknown): unknown {
   return new PhotonError('store_denied', message, {
     where,
     expected: 'the role admin',
-    next: 'Create one on a machine with the CA directory: photoncloud-ctl store credentials --name NAME --role admin --out DIR. Then add --config DIR/config.toml',
+    next: 'Create one on a machine with the CA directory: photoncloud-ctl store credentials --name NAME --role admin --out DIR. Then add --config DIR/config.toml. To compact or defragment the store, it is enough to run the command as root on that machine',
     cause,
   });
 }

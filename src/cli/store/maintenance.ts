@@ -1,5 +1,10 @@
 // store status, compact, defrag: shows the state of the store and frees disk space.
 import { EtcdMaintenance, type MemberStatus } from '#store/etcd/maintenance.ts';
+import { openEtcd } from '#store/etcd/client.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import { listGenerations, loadAuthorities } from '#pki/ca/authority.ts';
+import { findAdministrator } from '#install/store/admin.ts';
+import type { CaSource } from '#install/store/certificates.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import type { StoreContext } from '#cli/core/context.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
@@ -26,24 +31,48 @@ function stateOf({ full, reserved }: Pick<MemberStatus, 'full' | 'reserved'>): C
   return { text: 'good', tone: 'good' };
 }
 
+/**
+ * Runs `act`. If the store denies that and the CA directory is readable, runs it again with a certificate for this run only: a full store
+ * refuses the writes that create an admin.
+ */
+async function withFullAccess(context: StoreContext, ca: CaSource, act: (context: StoreContext) => Promise<void>): Promise<void> {
+  try {
+    await act(context);
+  } catch (thrown) {
+    if (asPhotonError(thrown).code !== 'store_denied' || (await listGenerations(ca.dir).catch(() => [])).length === 0) throw thrown;
+    const [{ clusterId }] = await loadAuthorities(ca.dir, ca.passphrase);
+    const { connection } = await findAdministrator({ ...context, clusterId }, ca);
+    if (!connection) throw thrown;
+    const store = openEtcd(connection);
+    await act({ ...context, connection, store }).finally(() => store.close());
+  }
+}
+
 /** Deletes the history before a revision; by default all history. */
-export async function compactStore(context: StoreContext, asked: number | undefined): Promise<void> {
-  const { store } = context;
-  const revision = asked ?? (await store.get('photoncloud')).revision;
-  await store.compact(revision);
-  printText(
-    context,
-    { compacted: revision },
-    () => `compacted up to revision ${revision}; to return the space to the disk, run store defrag\n`,
-  );
+export function compactStore(context: StoreContext, ca: CaSource, asked: number | undefined): Promise<void> {
+  return withFullAccess(context, ca, async ({ store }) => {
+    const revision = asked ?? (await store.get('photoncloud')).revision;
+    await store.compact(revision);
+    printText(
+      context,
+      { compacted: revision },
+      () => `compacted up to revision ${revision}; to return the space to the disk, run store defrag\n`,
+    );
+  });
 }
 
 /** Defragments one endpoint after another, and prints their sizes before and after. */
-export function defragmentStore(context: StoreContext): Promise<void> {
+export function defragmentStore(context: StoreContext, ca: CaSource): Promise<void> {
   const { terminal } = context;
-  return withMaintenance(context, async (maintenance) => {
+  // An attempt that was denied has announced its endpoint already.
+  const announced = new Set<string>();
+  const announce = (endpoint: string): void => {
+    if (!announced.has(endpoint)) terminal.err(`${endpoint}: defragmenting; it does not respond until this is done\n`);
+    announced.add(endpoint);
+  };
+  const defragment = async (maintenance: EtcdMaintenance): Promise<void> => {
     const before = await maintenance.status();
-    await maintenance.defragment((endpoint) => terminal.err(`${endpoint}: defragmenting; it does not respond until this is done\n`));
+    await maintenance.defragment(announce);
     const sizes = (await maintenance.status()).map(({ endpoint, bytes }) => ({
       endpoint,
       previous_bytes: before.find((one) => one.endpoint === endpoint)?.bytes,
@@ -52,5 +81,6 @@ export function defragmentStore(context: StoreContext): Promise<void> {
     printResult(context, sizes, () => {
       for (const size of sizes) terminal.out(`${size.endpoint}: ${bytesText(size.previous_bytes)} → ${bytesText(size.bytes)}\n`);
     });
-  });
+  };
+  return withFullAccess(context, ca, (allowed) => withMaintenance(allowed, defragment));
 }

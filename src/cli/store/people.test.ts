@@ -43,7 +43,7 @@ function fileOf(name: string, text: string): string {
 before(async () => {
   dir = mkdtempSync(join(tmpdir(), 'photoncloud-people-'));
   const { certFile: cert, keyFile: key, caFile: clientCa } = certificates.tls();
-  server = await startChainfire({ tls: { cert, key, clientCa } });
+  server = await startChainfire({ tls: { cert, key, clientCa }, quotaBytes: 8 * 2 ** 20 });
   await saveAuthorities(join(dir, 'ca'), certificates.authorities);
   const first = certificates.write('first', { kind: 'operator' });
   mkdirSync(join(dir, '.config/photoncloud'), { recursive: true });
@@ -162,4 +162,21 @@ test('whoami and can-i say that root is an admin for users, but only with the CA
   await saveAuthorities(join(dir, 'other-ca'), createAuthorities({ clusterId: 'other', now: Date.now() }));
   caDir.mock.mockImplementation(join(dir, 'other-ca'));
   assert.deepEqual(await answers(), [false, 1]);
+});
+
+test('with the CA directory, an operator makes room in a full store', async (t) => {
+  const store = openEtcd({ endpoints: [server.url], ...certificates.write('admin', { kind: 'operator', name: 'admin' }) });
+  t.after(() => store.close());
+  const put = () => store.transact([], [{ type: 'put', key: 'fill', value: 'x'.repeat(500_000) }]);
+  const fill = async (): Promise<void> => {
+    for (let at = 0; at < 40; at++) await put();
+  };
+  await assert.rejects(fill(), { code: 'store_full' });
+  assert.match((await ctl('operator', 'store', 'compact', '--ca-dir', join(dir, 'absent'))).err, /expected the role admin.*as root/);
+  await saveAuthorities(join(dir, 'foreign-ca'), createAuthorities({ clusterId: 'demo', now: Date.now() }));
+  assert.match((await ctl('operator', 'store', 'compact', '--ca-dir', join(dir, 'foreign-ca'))).err, /expected the role admin/);
+  await done('operator', 'store', 'compact', ...ca());
+  const { code, err } = await ctl('operator', 'store', 'defrag', ...ca());
+  assert.deepEqual([code, err.match(/defragmenting/g)?.length], [0, 1], err);
+  await put();
 });

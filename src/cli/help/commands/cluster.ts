@@ -99,11 +99,12 @@ export const clusterTexts: CommandTexts = {
   'store status': { summary: 'show version, size and state of each endpoint', examples: { 'See how full the store is': 'store status' } },
   'store compact': {
     summary: 'delete the history of the store',
-    text: 'Delete the history before a revision, by default all of it. The current records stay.',
+    text: 'Delete the history before a revision, by default all of it. The current records stay. It needs the role admin, or the CA directory.',
     examples: { 'Make room in a full store': 'store compact' },
   },
   'store defrag': {
     summary: 'return free space to the disk, one endpoint after another',
+    text: 'Return free space to the disk, one endpoint after another. It needs the role admin, or the CA directory.',
     examples: { 'Shrink the file after `store compact`': 'store defrag' },
   },
   'store export': {

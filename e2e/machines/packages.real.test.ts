@@ -50,14 +50,17 @@ for (const system of systemNames) {
     const said = 'arch=x86_64\nglibc=glibc 2.36\nsystemd=yes\napt-get=yes\nnow=0';
     const script = packagesScript(readRemote(said, { isIngress: true, isInMesh: true, nowMs: 0 }));
     // The lists of the image stay, and the simulation is shown.
-    const output = await inImage(script.replace(/ update /, ' --version ').replace(/>\/dev\/null$/, ''));
+    const shown = script.replaceAll('|| echo "WARN', () => '&& echo "$said" || echo "WARN').replace(/>\/dev\/null$/, '');
+    const output = await inImage(shown.replace(/ update /, ' --version '));
     const installed = installedIn(output);
     assert.match(
       output.match(/^WARN .*/gm)?.join('\n') ?? '',
       system === 'debian-testing' ? /^WARN could not install rclone.*: E.*rclone.*$/ : /^$/,
     );
     assert.deepEqual(
-      (await owners(['conntrack', 'docker', 'dockerd', 'wg'])).filter(([, owner = '']) => !installed.includes(owner)),
+      (await owners(['conntrack', 'docker', 'dockerd', 'ping', 'rsync', 'ssh', 'wg'])).filter(
+        ([, owner = '']) => !installed.includes(owner),
+      ),
       [],
     );
     assert.deepEqual(

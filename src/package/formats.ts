@@ -88,7 +88,7 @@ Summary: ${summary}
 License: Apache-2.0
 AutoReqProv: no
 Requires: glibc >= 2.34, libstdc++, nftables, iproute, util-linux, perl-interpreter, tar
-Recommends: (moby-engine or docker-ce or podman), (docker-buildx or docker-buildx-plugin), caddy, keepalived, git, openssh-clients, rsync, restic, rclone, sqlite, iputils, wireguard-tools
+Recommends: (moby-engine or docker-ce or podman), (docker-buildx or docker-buildx-plugin), caddy, keepalived, git, openssh-clients, rsync, restic, rclone, sqlite, iputils, wireguard-tools, /usr/bin/script
 %description
 ${description}
 %posttrans

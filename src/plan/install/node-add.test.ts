@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeOfRemote, packagesScript, readRemote, refuseOtherInstallation } from './node-add.ts';
+import { describeScript, nodeOfRemote, packagesScript, readRemote, refuseOtherInstallation } from './node-add.ts';
 
 const debian = {
   arch: 'aarch64',
@@ -16,6 +16,11 @@ const debian = {
   sqlite3: 'yes',
   keepalived: 'yes',
   git: 'yes',
+  rsync: 'yes',
+  ssh: 'yes',
+  ping: 'yes',
+  script: 'yes',
+  conntrack: 'yes',
   ip: 'yes',
 };
 
@@ -36,6 +41,14 @@ test('a machine with Podman gets no Docker', () => {
 
 test('every machine gets keepalived, and stays a node if that fails', () => {
   assert.match(packagesScript(read({ keepalived: undefined })), /keepalived 2>&1\) \|\| echo "WARN could not install keepalived/);
+});
+
+test('a machine that has only Docker gets the programs for moves, SSH, doctor, debug and the mesh', () => {
+  const lacking = { rsync: undefined, ssh: undefined, ping: undefined, script: undefined, conntrack: undefined };
+  const machine = read({ nft: 'yes', dockerd: 'yes', ...lacking });
+  assert.deepEqual(machine.missing, ['rsync', 'openssh-client', 'iputils-ping', 'bsdutils', 'conntrack']);
+  for (const name of machine.missing) assert.ok(packagesScript(machine).includes(`${name} 2>&1) || echo "WARN could not install ${name}`));
+  for (const tool of Object.keys(lacking)) assert.match(describeScript, new RegExp(`for tool in [^;]* ${tool}[ ;]`));
 });
 
 test('a machine that cannot become a node is refused with the reason', () => {

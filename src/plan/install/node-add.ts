@@ -9,14 +9,21 @@ import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
 const forBackups = 'backups need';
-/** A node runs without them. It may become a controller, an ingress node or a builder later. */
-const optionalPackages = {
-  restic: forBackups,
-  rclone: forBackups,
-  sqlite3: forBackups,
-  keepalived: 'a floating address needs',
-  git: 'a builder needs',
-};
+/** A node runs without them. It may become a controller, an ingress node or a builder later. `tool`: a command of the package. */
+const optionalPackages = [
+  { name: 'restic', tool: 'restic', use: forBackups },
+  { name: 'rclone', tool: 'rclone', use: forBackups },
+  { name: 'sqlite3', tool: 'sqlite3', use: forBackups },
+  { name: 'keepalived', tool: 'keepalived', use: 'a floating address needs' },
+  { name: 'git', tool: 'git', use: 'a builder needs' },
+  { name: 'rsync', tool: 'rsync', use: 'moves of volumes need' },
+  { name: 'openssh-client', tool: 'ssh', use: 'backups over SFTP and git over SSH need' },
+  { name: 'iputils-ping', tool: 'ping', use: 'doctor needs' },
+  { name: 'bsdutils', tool: 'script', use: 'debug needs for a process' },
+  // Ubuntu's kernel lists its connections only to this program.
+  { name: 'conntrack', tool: 'conntrack', use: 'calls between local containers may need' },
+];
+const tools = [...Object.keys(packageOf), ...optionalPackages.map(({ tool }) => tool)];
 const largestSkewS = 30;
 
 /** Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is not missing. */
@@ -24,7 +31,7 @@ export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)";
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
   [ ! -e ${defaultConfigFile} ] || { sed -n 's/^node_id *= *"\\([^"]*\\)".*/node=\\1/p' ${defaultConfigFile}; echo "release=$(basename "$(readlink ${installPaths.current})")"; }
-  for tool in apt-get podman ${Object.keys({ ...packageOf, ...optionalPackages }).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
+  for tool in apt-get podman ${tools.join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
   command -v rclone >/dev/null || ! apt-cache madison restic 2>/dev/null | grep -q . || apt-cache madison rclone | grep -q . || echo rclone=unpackaged`;
 
 export interface RemoteMachine {
@@ -63,7 +70,7 @@ export function readRemote(
       `it has no apt, and lacks ${missing.join(', ')}`,
       'Install them with its package manager, then run the command again',
     );
-  if (said.has('apt-get')) missing.push(...Object.keys(optionalPackages).filter((name) => !said.has(name)));
+  if (said.has('apt-get')) missing.push(...optionalPackages.flatMap(({ name, tool }) => (said.has(tool) ? [] : name)));
   const installed = said.has('node') && { installed: { nodeId: text('node'), releaseId: text('release') } };
   return {
     system: text('system'),
@@ -103,8 +110,6 @@ const besideDocker = [
   `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`,
   // A builder needs it. Debian 12 has no such package, and its `docker` builds without it.
   '$(apt-cache madison docker-buildx | grep -q . && echo docker-buildx)',
-  // Ubuntu's kernel lists its connections only to this program.
-  'conntrack',
 ];
 
 /** Returns a script that installs missing packages and keeps the machine's settings. It prints `WARN …` for each failed optional one. */
@@ -114,11 +119,12 @@ export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isPr
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
   const install = `${apt} install --no-install-recommends --no-remove`;
   // Debian testing has no rclone. A backup names the program that it lacks.
-  const optional = Object.entries(optionalPackages).filter(([name]) => missing.includes(name));
+  const optional = optionalPackages.filter(({ name }) => missing.includes(name));
   const attempts = optional.map(
-    ([name, use]) => `said=$(${install} ${name} 2>&1) || echo "WARN could not install ${name}, which ${use}: $(echo "$said" | tail -n 1)"`,
+    ({ name, use }) =>
+      `said=$(${install} ${name} 2>&1) || echo "WARN could not install ${name}, which ${use}: $(echo "$said" | tail -n 1)"`,
   );
-  const needed = missing.filter((name) => !(name in optionalPackages));
+  const needed = missing.filter((name) => !optional.some((one) => one.name === name));
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
     ${attempts.join('\n')}

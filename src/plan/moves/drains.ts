@@ -7,7 +7,7 @@ import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
-import { type Group, groupsOn, obstacleOf } from './group.ts';
+import { addWithPaths, type Group, groupsOn, obstacleOf } from './group.ts';
 import { concerns, explainMove, hasEnded, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { bestTarget, reserve, targetCheck } from './target.ts';
 import { isReplicated } from '#plan/volumes/replicated.ts';
@@ -41,7 +41,9 @@ function startMove(context: PlanContext, group: Group, ended: readonly Move[], u
   const volume = slotName(slot);
   const options = tables.nodes.get(node)?.record.move_options;
   const obstacle = obstacleOf(tables, group, options?.with_paths);
-  if (obstacle) return explain('move_refused', { volume, ...obstacle });
+  // Commands without that option drain too, such as `node leave`.
+  const drainWithPaths = { advice: `to move it too: photoncloud-ctl node drain ${node} --with-paths` };
+  if (obstacle) return explain('move_refused', { volume, ...obstacle, ...(obstacle.advice === addWithPaths && drainWithPaths) });
   const failed = ended.filter(({ phase }) => phase === 'failed');
   const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
   const last = final ?? failed.at(-1);

@@ -102,6 +102,9 @@ export interface Obstacle {
   advice: string;
 }
 
+/** The advice on a bind mount or an external volume, for a command that has this option. */
+export const addWithPaths = 'to move it too, run the command again with --with-paths';
+
 /** Returns why a group can't leave its node, even by a restore. */
 export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean): Obstacle | undefined {
   const { assignments, records, slots, volumes } = group;
@@ -126,8 +129,7 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
     ...records.flatMap(({ record }) => record.sources.filter((source) => source.startsWith('/'))),
     ...volumes.filter((name) => external.some(({ source }) => source === name)),
   ];
-  if (foreign.length > 0 && !withPaths)
-    return { problem: `${foreign[0]} belongs to the machine`, advice: 'to move it too, run the command again with --with-paths' };
+  if (foreign.length > 0 && !withPaths) return { problem: `${foreign[0]} belongs to the machine`, advice: addWithPaths };
   if (records.length > mostVolumes || volumes.length > mostVolumes)
     return { problem: `more than ${mostVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
   return undefined;

@@ -271,6 +271,15 @@ test('a drain says why data does not move', () => {
   }
 });
 
+test('a drain that a bind mount blocks names the command that has --with-paths', () => {
+  const cluster = new MovingCluster(['a', 'b']);
+  cluster.grant('db', 'write:/srv/db');
+  cluster.deploy(serviceWith('db', ['/srv/db']));
+  cluster.open();
+  drain(cluster);
+  assert.match(JSON.stringify(cluster.status('db')?.blocked), /to move it too: photoncloud-ctl node drain a --with-paths/);
+});
+
 test('replicas with volumes of one name never move onto each other', () => {
   const cluster = new MovingCluster(['a', 'b', 'c']);
   cluster.open();

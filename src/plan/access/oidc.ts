@@ -35,12 +35,12 @@ export function admitClaims(settings: OidcSettings, signed: Claims & { sub: stri
       user,
       reason: 'missing_claim',
       refusal,
-      next: 'An operator adds it at the provider, or changes scopes or groups_claim in OidcSettings',
+      next: 'Ask an admin to add it at the provider, or to change scopes or groups_claim in OidcSettings',
     };
   }
   const all = [stated].flat().filter((one) => typeof one === 'string');
   const groups = [...new Set(all)].filter((one) => settings.roles.some(({ group }) => group === one));
   if (groups.length > 0) return { user, roles: rolesOfGroups(settings, groups), groups, sources: [oidcSource(settings)] };
   const refusal = `no group in the claim "${claim}" has a role in this cluster: ${all.join(', ').slice(0, 400) || 'it is empty'}`;
-  return { user, reason: 'no_role', refusal, next: 'An operator adds one of your groups to roles in OidcSettings' };
+  return { user, reason: 'no_role', refusal, next: 'Ask an admin to add one of your groups to roles in OidcSettings' };
 }

@@ -56,7 +56,7 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .run((context, node, { wait }) => leave(context, node, wait));
   command('delete')
-    .option('--force', 'even if its agent is running, or it has instances or data', false)
+    .option('--force', 'even if its agent is running, or it has instances, data or the only controller', false)
     .run(async (context, node, { force }) => printDeleted(context, await context.ops.deleteNode({ node, force })));
 }
 

@@ -292,3 +292,19 @@ test('a living node is deleted only after a drain, or with --force', async () =>
   await hold(context, 'n', []);
   assert.equal(await ctl(context, 'node', 'delete', 'n', '--force'), 0);
 });
+
+test('the node with the only controller is neither drained nor deleted, unless forced', async () => {
+  const context = await cluster();
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'controller', 'c-1') }]);
+  const node = { node_id: 'first', ip: '10.0.0.2' };
+  await putAs(context, keyOf('demo', 'node', 'first'), node);
+  const refusal = refused('unsupported', /only running controller.*control-plane add.*node delete first --force/);
+  for (const verb of ['delete', 'leave']) await assert.rejects(ctl(context, 'node', verb, 'first'), refusal);
+  assert.deepEqual(await read(context, 'node', 'first'), node);
+  assert.equal(await ctl(context, 'node', 'delete', 'first', '--force'), 0);
+  assert.match(context.printed.err, /its machine still runs a controller/);
+
+  await putAs(context, keyOf('demo', 'node', 'first'), node);
+  await putAs(context, keyOf('demo', 'controller', 'c-3'), controller('c-3', ['https://10.0.0.3:8443']));
+  assert.equal(await ctl(context, 'node', 'delete', 'first'), 0);
+});

@@ -7,6 +7,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths } from '#model/install/installation.ts';
 import { readSinglePoints } from '#ops/explain/doctor/single-points.ts';
 import { readRecords } from '#ops/store/read.ts';
+import { hostsOfController } from '#ops/nodes/controller-hosts.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import type { SinglePoint } from '#plan/explain/doctor/single-points.ts';
 import {
@@ -186,11 +187,9 @@ export async function removeMachine(
 
 const rotation = 'docs/guides/control-plane.md#replace-the-ca';
 
-/** Returns the addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
+/** Returns the addresses of the running controllers. */
 async function controllerHosts(context: InstallContext): Promise<string[]> {
-  const records = await readRecords(context, 'controller');
-  const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));
-  return records.flatMap(({ api, endpoints }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
+  return (await readRecords(context, 'controller')).flatMap(hostsOfController);
 }
 
 /** Waits for the controllers of the `running` members, and lists the members. */

@@ -11,9 +11,10 @@ import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { type Found, listKind, readEntries, readExisting, readOne } from '#ops/store/read.ts';
+import { type Found, listKind, readEntries, readExisting, readOne, readRecords } from '#ops/store/read.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
+import { hostsOfController } from './controller-hosts.ts';
 import { type DrainStarted, startDrain, waitDrained } from './intent.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
@@ -33,8 +34,8 @@ export interface NodeDeleted {
 }
 
 /**
- * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances or data, or if its
- * agent runs and it is not draining.
+ * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances, data or the
+ * only controller, or if its agent runs and it is not draining.
  * @role operator, changes
  */
 export async function deleteNode(context: OpContext, { node, force }: { node: string; force?: boolean }): Promise<NodeDeleted> {
@@ -48,6 +49,8 @@ export type NodeLeft = (NodeDeleted & { outcome: 'done' }) | (WaitResult & { out
 
 /** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. @role operator, changes */
 export async function* leaveNode(context: OpContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
+  const node = idOf('node', input.node);
+  if ((await controllersOn(context, await readExisting(context, 'node', [node]))) === 'all') throw onlyController(node);
   const started = await startDrain(context, input);
   yield { type: 'draining', ...started };
   const { outcome, ...rest } = yield* waitDrained(context, input);
@@ -60,7 +63,9 @@ async function deleteOnce(context: OpContext, node: string, { force, action }: {
   const found = await readExisting(context, 'node', [node]);
   const liveness = keyOf(clusterId, 'liveness', node);
   const alive = (await store.get(liveness)).kv !== undefined;
+  const controllers = await controllersOn(context, found);
   if (!force) {
+    if (controllers === 'all') throw onlyController(node);
     await refuseNodeInUse(context, node, found);
     if (alive) refuseInService(node, found);
   }
@@ -77,6 +82,10 @@ async function deleteOnce(context: OpContext, node: string, { force, action }: {
   await deleteNodeKeys(store, clusterId, node, [{ key: keyOf(clusterId, 'node', node), modRevision: 0 }]);
   const closed = admissions.acts.map((act) => act.subject);
   const warnings = warningsAfter(node, closed, alive);
+  if (controllers !== 'none')
+    warnings.push(
+      'its machine still runs a controller, and perhaps the store. Before you uninstall it, read docs/guides/remove-machine.md',
+    );
   return { kind: 'node', id: node, action: 'deleted', revoked: revocations.length, ...(warnings.length > 0 && { warnings }) };
 }
 
@@ -120,6 +129,22 @@ async function certificatesOf(context: OpContext, node: string): Promise<{ revoc
     revocations: await revocationWrites(context, revoked),
     records: [...issued, ...own].map((one) => ({ key: keyAndRevisionOf(one).key, expect: modRevisionOf(one) })),
   };
+}
+
+/** Returns how many of the running controllers are on the machine of a node. */
+async function controllersOn(context: OpContext, found: Found<'node'>): Promise<'none' | 'some' | 'all'> {
+  const ip = recordIn(found)?.ip;
+  const running = await readRecords(context, 'controller');
+  const here = running.filter((one) => hostsOfController(one).some((host) => host === ip));
+  if (here.length === 0) return 'none';
+  return here.length < running.length ? 'some' : 'all';
+}
+
+function onlyController(node: string): PhotonError {
+  return new PhotonError('unsupported', 'its machine has the only running controller, so the cluster cannot work without it', {
+    where: `node/${node}`,
+    next: `First add other machines with photoncloud-ctl control-plane add, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: photoncloud-ctl node delete ${node} --force`,
+  });
 }
 
 function refuseInService(node: string, found: Found<'node'>): void {

@@ -18,6 +18,7 @@ const byName: Readonly<Record<'string' | 'number', readonly (readonly [RegExp, B
   string: [
     [/^(services?|job|stacks?|nodes|dataOn|ignoreDataOn|node_id|instance_id|replicas\.key)$/, id],
     [/^(text|value|base64|password|privateKey|certificate|roots|command|entrypoint|grep|match|message|next|notes|.*\.\*)$/, text],
+    [/^region$/, { ...line, minLength: 0 }],
     [/./, line],
   ],
   number: [

@@ -1,6 +1,6 @@
 // backup target add|list|test|remove: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
-import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
+import { locationOf, type NewStorage } from '#plan/backups/targets.ts';
 import { idArgument, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printTable, printText, printWarnings } from '#cli/output/result.ts';
@@ -22,7 +22,7 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     .command('add')
     .argument('<name>')
     .argument('<location>', 'https://HOST/BUCKET for S3, sftp://USER@HOST/PATH, or a directory of each node')
-    .option('--region <region>', 'region of the bucket')
+    .option('--region <region>', 'region of the bucket; "" removes it from an existing target')
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
     .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
     .option('--force', 'change the location even if the target has backups; copy them first', false)
@@ -32,7 +32,7 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
       const given = { location, hostKey, region };
       const keys = keepKeys ? { keepKeys } : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
       const added = await context.ops.addBackupTarget({ name, force, skipTest, minRetentionDays: minRetention, ...given, ...keys });
-      const note = storageOf(given).type === 'directory' ? staysOnNode : '';
+      const note = locationOf(location).type === 'directory' ? staysOnNode : '';
       if (added.excluded.length > 0)
         context.terminal.err(
           `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
@@ -65,7 +65,7 @@ export async function readKeys(
   given: NewStorage,
   input: () => Promise<string>,
 ): Promise<Partial<NewStorage>> {
-  const { type } = storageOf(given);
+  const { type } = locationOf(given.location);
   if (type === 'directory') return {};
   // A terminal would show the lines of a key.
   if (type === 'sftp') return { privateKey: ask ? undefined : await input() };

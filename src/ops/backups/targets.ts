@@ -59,7 +59,8 @@ export interface AddedBackupTarget {
  */
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
   const { minRetentionDays: days, name } = input;
-  const storage = storageOf(input);
+  const existing = await readRecord(context, 'backup-target', [idOf('backup-target', name)]);
+  const storage = storageOf(input, existing?.storage);
   const keys: TargetKeys | undefined = input.keepKeys ? undefined : parseTargetKeys(storage.type, input);
   const record = validated('backup-target', {
     name,
@@ -69,7 +70,7 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
   });
   await checkExists(context);
   const { exclude: excluded = [] } = (await readValid(context, 'cluster', [])).record.backup ?? {};
-  const previous = (await readRecord(context, 'backup-target', [name])) ?? record;
+  const previous = existing ?? record;
   if (!keys && (previous === record || previous.storage.location !== storage.location))
     throw new PhotonError('invalid_argument', 'a new location needs its keys', {
       where: `backup-target/${name}`,

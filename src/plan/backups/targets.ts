@@ -7,8 +7,9 @@ import type { BackupStorage } from '#model/core/generated.ts';
 export interface NewStorage {
   /** `https://HOST/BUCKET[/PATH]`, `sftp://USER@HOST[:PORT]/PATH`, or a directory of each node. */
   location: string;
+  /** Default: that of the target which it replaces at the same location. Empty: none. */
   region?: string | undefined;
-  /** A line of `ssh-keyscan`, or of the server's `.pub` file. */
+  /** A line of `ssh-keyscan`, or of the server's `.pub` file. Default: as for `region`. */
   hostKey?: string | undefined;
   accessKeyId?: string | undefined;
   secretAccessKey?: string | undefined;
@@ -24,8 +25,8 @@ const forms: Record<BackupStorage['type'], RegExp> = {
   directory: /^\/./,
 };
 
-/** Parses the location and options of a new backup target. Throws `invalid_argument`; the schema checks the characters. */
-export function storageOf({ hostKey, location: given, region }: NewStorage): BackupStorage {
+/** Parses the location of a backup target. Throws `invalid_argument`; the schema checks the characters. */
+export function locationOf(given: string): Pick<BackupStorage, 'type' | 'location'> {
   const location = given.replace(/^s3:(?=http)/, '').replace(/(?<!\/)\/+$/, '');
   const type = (['s3', 'sftp', 'directory'] as const).find((one) => forms[one].test(location));
   if (!type)
@@ -33,6 +34,14 @@ export function storageOf({ hostKey, location: given, region }: NewStorage): Bac
       'the location is invalid',
       'Write https://HOST/BUCKET for S3, sftp://USER@HOST/PATH, or an absolute path; without keys or passwords',
     );
+  return { type, location };
+}
+
+/** Parses the location and options of a backup target. At the `previous` location, absent options stay. Throws `invalid_argument`. */
+export function storageOf(given: NewStorage, previous?: BackupStorage): BackupStorage {
+  const { location, type } = locationOf(given.location);
+  const kept = previous?.location === location ? previous : undefined;
+  const { hostKey = kept?.host_key, region = kept?.region } = given;
   if ((region !== undefined && type !== 's3') || (hostKey !== undefined && type !== 'sftp'))
     throw invalid('--region is for S3, and --host-key for SFTP', 'Leave it out');
   const [pinned] = /(?<!\S)(?:ssh-(?:ed25519|rsa)|ecdsa-sha2-nistp\d+) AAAA\S+/.exec(hostKey ?? '') ?? [];
@@ -41,7 +50,7 @@ export function storageOf({ hostKey, location: given, region }: NewStorage): Bac
       "SFTP needs the server's public key",
       'Add --host-key "ssh-ed25519 AAAA…", from /etc/ssh/ssh_host_ed25519_key.pub on the server',
     );
-  return { type, location, ...(region !== undefined && { region }), ...(pinned !== undefined && { host_key: pinned }) };
+  return { type, location, ...(region && { region }), ...(pinned !== undefined && { host_key: pinned }) };
 }
 
 /** The beginning of a key of OpenSSH whose cipher is `none`. */

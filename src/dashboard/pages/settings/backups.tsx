@@ -111,6 +111,8 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
   const force = leftBehind > 0 && isCopied;
   const canKeepKeys = before?.location === location;
   const keepKeys = canKeepKeys && accessKeyId + secretAccessKey + privateKey === '';
+  // Without a region, the target would keep its own.
+  const dropsRegion = canKeepKeys && before.region !== undefined && region === undefined;
   const replaced = before && !keepKeys ? ', and its keys are replaced,' : '';
   const first = type === 'directory' ? [] : [`it is saved${replaced} only after a controller has written and read a file there`];
   const note =
@@ -129,7 +131,7 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
       {...(!existing && { look: 'primary' })}
       title={existing ? `Change the target ${name}` : 'Add a backup target'}
       operation="addBackupTarget"
-      input={{ name, force, keepKeys, ...storage }}
+      input={{ name, force, keepKeys, ...storage, ...(dropsRegion && { region: '' }) }}
       changes={[{ ...change, notes: [...first, note] }]}
       command={ctl(
         'backup',
@@ -138,6 +140,7 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
         name || 'NAME',
         location || 'LOCATION',
         ...flags({ region, 'host-key': hostKey, force, 'keep-keys': keepKeys }),
+        ...(dropsRegion ? ['--region='] : []),
       )}
       isIncomplete={leftBehind > 0 && !isCopied}
       onOpen={reset}

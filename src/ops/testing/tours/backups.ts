@@ -29,6 +29,13 @@ export const tour: Tour = async (ops, context) => {
   const [kept, keys] = [{ name: 'far', location: target.location, keepKeys: true }, await readRecords(context, 'secret')];
   await ops.addBackupTarget(context, { ...kept, region: 'eu' });
   assert.deepEqual(await readRecords(context, 'secret'), keys);
+  const regionAfter = async (input: Parameters<typeof ops.addBackupTarget>[1]) => {
+    await ops.addBackupTarget(context, input);
+    return (await ops.listBackupTargets(context))[0]?.region;
+  };
+  assert.equal(await regionAfter(kept), 'eu');
+  assert.equal(await regionAfter(target), 'eu');
+  assert.equal(await regionAfter({ ...kept, region: '' }), undefined);
   for (const other of [{ name: 'new' }, { location: 'https://other.example/bucket' }])
     await assert.rejects(ops.addBackupTarget(context, { ...kept, ...other }), /needs its keys/);
   assert.equal((await ops.listBackupTargets(context))[0]?.min_retention_days, 30);

@@ -41,7 +41,7 @@ import { type Engines, enginesOf, storeOf } from '#agent/core/engines.ts';
 import { openDrivers, tryNetwork } from '#agent/loops/drivers.ts';
 import { agentLog, NodeLogs } from './api/sources.ts';
 import { type AgentApi, type AgentApiOptions, openAgentApi } from './api/server.ts';
-import { checkWireguard, machineAddresses, machineFacts, outwardAddress } from '#agent/nodes/machine-info.ts';
+import { checkWireguard, machineAddresses, machineFacts, outwardAddress, refuseUnfitLxc } from '#agent/nodes/machine-info.ts';
 import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
@@ -339,6 +339,8 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
     say,
   };
   const release = process.getuid?.() === 0 ? await ownRelease() : undefined;
+  // Some nodes run this command at each boot, and must still start.
+  if (release && (await diskFiles.read(file)) === undefined) await refuseUnfitLxc(say);
   if (release && !(await currentRelease())) await linkRelease(release);
   const config = await joinCluster(interfaces, join, signal).catch((thrown: unknown) => goOn(thrown, join));
   const runs = await runsAlready(config);

@@ -11,6 +11,8 @@ import { readPlatform } from './platform.ts';
 import { isLoopback } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
+import { checkLxc } from '#plan/install/machine-checks.ts';
+import { readLxc } from '#platform/system/lxc.ts';
 import { wireguardTroubles } from '#plan/install/wireguard.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
 
@@ -29,6 +31,17 @@ export async function machineFacts(): Promise<MachineFacts> {
 export async function outwardAddress(towardsController: string | undefined): Promise<string | undefined> {
   const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !isLoopback(towardsController);
   return isOutward ? towardsController : addressTowards(anywhere);
+}
+
+/** Throws `unsupported` if this machine is an LXC container whose settings would break a node, after it has printed each of them. */
+export async function refuseUnfitLxc(say: (text: string) => void): Promise<void> {
+  const lxc = await readLxc();
+  const troubles = lxc ? checkLxc(lxc) : [];
+  for (const { advice, message } of troubles) say(`FAIL  ${message}\n      do: ${advice}`);
+  if (troubles.length > 0)
+    throw new PhotonError('unsupported', "this LXC container can't be a node yet; nothing was changed", {
+      next: 'Change these settings, and run the same command again',
+    });
 }
 
 /** Throws `unsupported` if this machine can't join a WireGuard mesh with this range. */

@@ -1,14 +1,12 @@
 #!/usr/bin/env bash
-# layer.sh IMAGE: prints the path of a layer of overlayfs that adds packages to a root file system of image.sh, and builds it first if it
-# is missing. That takes seconds, and a new root file system takes minutes. Needs root.
-# Guarantees: a directory with this name is complete. A change of this file gives another name.
+# layer.sh IMAGE PACKAGE…: prints the path of a layer of overlayfs that adds packages to a root file system of image.sh, and builds it
+# first if it is missing. That takes seconds, and a new root file system takes minutes. Needs root.
+# Guarantees: a directory with this name is complete. A change of this file or of the packages gives another name.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
-image=$1
+image=$1 packages=("${@:2}")
 
-packages=(git)
-
-layer=$image-layer-$(sha256sum <"$0" | cut -c1-16)
+layer=$image-layer-$(cat "$0" - <<<"${packages[*]}" | sha256sum | cut -c1-16)
 partial=$layer.partial
 
 # The lists of the image may name versions that the mirror no longer has.

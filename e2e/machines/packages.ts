@@ -1,6 +1,6 @@
 // Packages of the built programs for booted machines. They are not compressed, which saves seconds on each machine.
 import { createHash } from 'node:crypto';
-import { createReadStream, existsSync, readdirSync, readFileSync } from 'node:fs';
+import { createReadStream, existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { programDir } from '#e2e/harness/programs.ts';
@@ -9,6 +9,7 @@ import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';
 import { version as ownVersion } from '#platform/version.ts';
 import type { Shell } from './shell.ts';
+import { chosenSystem, findLayer } from './systems.ts';
 import { quote } from '#install/ssh/shell.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -58,6 +59,14 @@ export async function copyTo(machine: Shell, file: string, path: string): Promis
 export async function installPackage(machine: Shell): Promise<void> {
   await copyTo(machine, await ownDeb(), '/tmp/photoncloud.deb');
   await machine.must('dpkg --install /tmp/photoncloud.deb; rm /tmp/photoncloud.deb');
+}
+
+/** Installs packages of Debian that machines lack by default. The first call on this machine downloads them. */
+export async function addPackages(machine: Shell, names: readonly string[], system = chosenSystem()): Promise<void> {
+  const archives = join(await findLayer(system, names), 'var/cache/apt/archives');
+  await machine.must('mkdir /tmp/packages');
+  for (const name of globSync('*.deb', { cwd: archives })) await copyTo(machine, join(archives, name), `/tmp/packages/${name}`);
+  await machine.must('DEBIAN_FRONTEND=noninteractive dpkg --install /tmp/packages/*; rm -r /tmp/packages');
 }
 
 /** Copies the package of this checkout to /srv/base.deb, and unpacks it in /srv/base. */

@@ -63,8 +63,8 @@ export const hasControllers = systems[chosenSystem()].cgroups === 'host';
 /** Whether the chosen system has runc 1.1, with which the agent refuses some mounts. */
 export const hasOldRunc = chosenSystem() !== 'debian-testing';
 
-async function pathFrom(script: string, argument: string): Promise<string> {
-  const finding = promisify(execFile)(join(import.meta.dirname, script), [argument]);
+async function pathFrom(script: string, ...args: string[]): Promise<string> {
+  const finding = promisify(execFile)(join(import.meta.dirname, script), args);
   finding.child.stderr?.pipe(process.stderr);
   return (await finding).stdout.trim();
 }
@@ -74,10 +74,14 @@ export function findImage(name: SystemName): Promise<string> {
   return pathFrom('image.sh', systems[name].suite);
 }
 
-/** Returns that directory below the packages of layer.sh, as `lowerdir` of overlayfs. */
+/** Returns the directory of the files that these packages add to a system. Builds it if it is missing. */
+export async function findLayer(name: SystemName, packages: readonly string[]): Promise<string> {
+  return pathFrom('layer.sh', await findImage(name), ...packages);
+}
+
+/** Returns the files of each machine of a system, as `lowerdir` of overlayfs. */
 export async function findLayers(name: SystemName): Promise<string> {
-  const image = await findImage(name);
-  return `${await pathFrom('layer.sh', image)}:${image}`;
+  return `${await findLayer(name, ['git'])}:${await findImage(name)}`;
 }
 
 if (import.meta.main) for (const name of process.argv[2] === 'all' ? systemNames : [chosenSystem()]) await findLayers(name);

@@ -227,9 +227,9 @@ export class Wireguard implements WireguardPart {
 
   /** Throws `unsupported` if this machine can't be part of the mesh. */
   async #checkMachine(range: string): Promise<void> {
-    const { hasInterface, isPortInUse, missing } = await readWireguardFacts();
+    const found = await readWireguardFacts();
     // As for a machine without the interface: the range may have changed since its creation.
-    const facts = { missing, hasInterface: false, isPortInUse: isPortInUse && !hasInterface };
+    const facts = { ...found, hasInterface: false, isPortInUse: found.isPortInUse && !found.hasInterface };
     const [trouble] = wireguardTroubles(facts, await hostSubnets(wireguardInterface), range);
     if (trouble) throw new PhotonError('unsupported', `${trouble.message}; ${trouble.advice}`);
   }

@@ -18,6 +18,7 @@ import { hasDocker } from '#platform/system/docker-presence.ts';
 import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
 import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
+import { readLxc } from '#platform/system/lxc.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 import { currentRelease, unitFileOf, unitIn } from '#platform/system/release.ts';
 import { hasSystemd, readUnitState } from '#platform/system/systemd.ts';
@@ -41,11 +42,12 @@ export async function enabledPrograms(): Promise<UnitProgram[]> {
 export async function readMachine(): Promise<MachineFacts> {
   const hasRelease = (await currentRelease()) !== undefined;
   const { bavail, bsize } = await statfs('/var/lib');
-  const [docker, caddyUnit, firewall, clock] = await Promise.all([
+  const [docker, caddyUnit, firewall, clock, lxc] = await Promise.all([
     readDocker(),
     readCaddyUnit(),
     readFirewall(),
     tryTool('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
+    readLxc(),
   ]);
   const podman = docker || (await hasDocker()) ? undefined : await readPodman();
   const node = await readNode();
@@ -57,6 +59,7 @@ export async function readMachine(): Promise<MachineFacts> {
     ...((await hasTool('caddy')) && { caddyVersion: versionIn(await tryTool('caddy', 'version')) }),
     ...(caddyUnit && { caddyUnit }),
     ...(firewall && { firewall }),
+    ...(lxc && { lxc }),
     ...(node && { node }),
     listeners: await Promise.all(boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : []))),
     networks: await hostSubnets(),

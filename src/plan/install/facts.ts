@@ -25,6 +25,8 @@ export interface MachineFacts {
   isClockSynchronized: boolean | undefined;
   /** An active firewall. `rules`: for ufw, as `ufw show added` prints them. */
   firewall?: { name: 'ufw'; rules: string } | { name: 'firewalld' | 'pve-firewall' | 'nftables' };
+  /** Absent unless the machine is an LXC container. */
+  lxc?: LxcFacts;
   /** Absent until the agent has settings. `networkPool`: the range of its containers. `servesRoutes`: its Caddy runs. */
   node?: { networkPool: string; servesRoutes: boolean; caddyMode?: string | undefined };
   /** The programs with settings on this machine. */
@@ -33,6 +35,16 @@ export interface MachineFacts {
   running: readonly UnitProgram[];
   /** Whether `current` leads to a release. */
   hasRelease: boolean;
+}
+
+export interface LxcFacts {
+  /** The text of /proc/self/uid_map. */
+  uidMap: string;
+  gidMap: string;
+  /** Why nftables refuses a table. Undefined if it does not, or if `nft` is missing. */
+  firewallError: string | undefined;
+  /** Why Docker could not run a container. Undefined if it could, or if it does not run or has no client. */
+  dockerError: string | undefined;
 }
 
 export interface DockerFacts {

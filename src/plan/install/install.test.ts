@@ -212,3 +212,23 @@ test("a node that gets the role ingress needs Caddy, free ports and its owner's 
   assert.equal(planned({ firewall: { name: 'ufw', rules: 'ufw allow from 10.210.0.0/16' } }), 'open_firewall; allow 80/tcp,allow 443/tcp');
   assert.equal(planned({ firewall: { name: 'firewalld' } }), 'warn: firewalld is active');
 });
+
+const lxcWith = (map: string, dockerError?: string) => ({ uidMap: map, gidMap: map, dockerError, firewallError: undefined });
+
+test('an LXC container needs the ids of the daemons, in any number of ranges; a node is only warned', () => {
+  for (const map of ['0 0 4294967295', '0 100000 80000', '0 100000 1000\n1000 1000 1\n1001 101001 69000\n70001 500000 9999'])
+    assert.equal(plan({ lxc: lxcWith(map) }).text, '');
+  for (const map of ['0 100000 79999', '0 100000 65536\n66000 166000 100000']) assert.match(plan({ lxc: lxcWith(map) }).text, /^fail: /);
+  const lxc = { ...lxcWith('0 231072 80000'), gidMap: '         0     331072      65536\n' };
+  assert.match(plan({ lxc }).troubles[0]?.advice ?? '', /u 0 231072 80000 and lxc\.idmap = g 0 331072 80000/);
+  assert.match(plan({ lxc, configured: all, running: all }, allFiles).text, /^warn: this LXC container lacks/);
+});
+
+test('if Docker fails in an LXC container for an unknown cause, the refusal quotes it; the clock is that of the host', () => {
+  const error =
+    "docker: Error response from daemon: runc create failed: error during container init: a cause: unknown.; Run 'docker run --help'";
+  const { text, troubles } = plan({ lxc: lxcWith('0 0 4294967295', error), isClockSynchronized: false });
+  assert.match(text, /^fail: Docker can't run a container in this LXC container: a cause\n/);
+  assert.match(troubles[0]?.advice ?? '', /check that nesting is on/);
+  assert.match(troubles[1]?.advice ?? '', /^run on the host/);
+});

@@ -7,7 +7,7 @@ import { parseJsonObject } from '#model/core/json.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
-import type { MachineFacts } from './facts.ts';
+import type { LxcFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
 import { isTested, type TestedProgram, testedVersions } from './tested-versions.ts';
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
@@ -79,8 +79,9 @@ export function planIngressNode(facts: MachineFacts, canInstall: boolean): Plann
 }
 
 function checkSystem(facts: MachineFacts): Trouble[] {
-  const { configured, docker, freeBytes, isClockSynchronized, kernel, missingTools, networks, podman } = facts;
-  const troubles: Trouble[] = [];
+  const { configured, docker, freeBytes, isClockSynchronized, kernel, lxc, missingTools, networks, podman } = facts;
+  // A machine that is a node already must still get its other changes.
+  const troubles = lxc ? checkLxc(lxc, configured.includes('photoncloud-agent') ? warning : failure) : [];
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part));
   if (major * 1000 + minor < 5010) troubles.push(failure(`Linux ${kernel} is too old`, 'install Linux 5.10 or newer'));
   for (const [tool, name] of Object.entries({ nft: 'nftables', ip: 'iproute2' }))
@@ -89,11 +90,52 @@ function checkSystem(facts: MachineFacts): Trouble[] {
     troubles.push(
       (freeBytes < leastBytes ? failure : warning)(`/var/lib has only ${Math.floor(freeBytes / 2 ** 20)} MiB free`, 'free 5 GiB there'),
     );
-  if (isClockSynchronized === false)
-    troubles.push(warning('the clock is not synchronized, and certificates depend on it', 'run: timedatectl set-ntp true'));
+  const setClock = `run${lxc ? ' on the host of this LXC container' : ''}: timedatectl set-ntp true`;
+  if (isClockSynchronized === false) troubles.push(warning('the clock is not synchronized, and certificates depend on it', setClock));
   if ((docker ?? podman) && !configured.includes('photoncloud-agent') && freeRange(networkPools, networks) === undefined)
     troubles.push(failure(`the networks of this machine use all ranges for containers: ${networkPools.join(', ')}`, 'free one of them'));
   return troubles;
+}
+
+/** By default, Caddy, the sidecar, git and apps that are processes run with ids in this range. `to` is the first one above it. */
+const ownIds = { from: 65_900, to: 80_000 };
+
+/** Checks what an LXC container allows, and names the setting of its host for each refusal. */
+export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFacts, trouble = failure): Trouble[] {
+  const troubles: Trouble[] = [];
+  const add = (message: string, setting: string): number =>
+    troubles.push(trouble(message, `on the host, ${setting}. Then restart this container. See docs/guides/lxc.md`));
+  const [uids, gids] = [readIdMap(uidMap), readIdMap(gidMap)];
+  if (!uids.hasOwnIds || !gids.hasOwnIds)
+    add(
+      `this LXC container lacks the user and group ids ${ownIds.from} to ${ownIds.to - 1}, so Caddy and the sidecar would run as root`,
+      `set lxc.idmap = u 0 ${uids.root} ${ownIds.to} and lxc.idmap = g 0 ${gids.root} ${ownIds.to}, and allow these ranges in /etc/subuid and /etc/subgid`,
+    );
+  if (firewallError !== undefined)
+    add(`nftables does not work in this LXC container: ${firewallError}`, 'remove net_admin from lxc.cap.drop, and run modprobe nf_tables');
+  if (dockerError !== undefined) {
+    // runc names the cause last, and Docker's client adds a hint after it.
+    const cause = dockerError.replace(/^.*(container init|Error response from daemon): /, '').replace(/(: unknown)?\.?(;.*)?$/, '');
+    add(`Docker can't run a container in this LXC container: ${cause}`, lxcSettingFor(cause));
+  }
+  return troubles;
+}
+
+/** Reads lines of an id inside, its id on the host, and a count. `root`: the host's id for 0. */
+function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
+  const ranges = [...text.matchAll(/(\d+) +(\d+) +(\d+)/g)].map((match) => match.slice(1).map(Number));
+  const overlaps = ranges.map(([from = 0, , count = 0]) => Math.max(0, Math.min(from + count, ownIds.to) - Math.max(from, ownIds.from)));
+  return {
+    root: ranges.find(([from]) => from === 0)?.[1] ?? 0,
+    hasOwnIds: overlaps.reduce((sum, one) => sum + one, 0) === ownIds.to - ownIds.from,
+  };
+}
+
+function lxcSettingFor(dockerError: string): string {
+  const device = /failed to write "([^"]+)".*devices\.allow/.exec(dockerError)?.[1];
+  if (device !== undefined) return `add lxc.cgroup.devices.allow = ${device}`;
+  if (dockerError.includes('session key')) return 'allow the system call keyctl in lxc.seccomp.profile (Proxmox VE: the feature keyctl)';
+  return 'check that nesting is on: lxc.apparmor.profile = generated and lxc.apparmor.allow_nesting = 1 (Proxmox VE: the feature nesting)';
 }
 
 function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): Planned<MachineChange> {

@@ -9,6 +9,8 @@ import { failure, warning } from './machine-checks.ts';
 export interface WireguardFacts {
   /** A package that the machine lacks. */
   missing: string | undefined;
+  /** Whether the kernel has no WireGuard, and wireguard-go could not open /dev/net/tun. */
+  lacksTun?: boolean;
   /** From an earlier attempt, or an earlier membership. */
   hasInterface: boolean;
   isPortInUse: boolean;
@@ -22,13 +24,18 @@ export interface MeshPlace {
 }
 
 export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subnet[], range: string): Trouble[] {
-  const { hasInterface, isPortInUse, missing } = facts;
+  const { hasInterface, isPortInUse, lacksTun = false, missing } = facts;
   const used = hasInterface ? undefined : networkIn(range, networks);
   const troubles = [
     missing !== undefined &&
       failure(
         `${missing} is not installed, and the WireGuard mesh needs it`,
         `install the package ${missing}; with apt, add --no-install-recommends, or it may install another kernel`,
+      ),
+    lacksTun &&
+      failure(
+        "the kernel has no WireGuard, and wireguard-go can't open /dev/net/tun",
+        'run modprobe wireguard; for an LXC container, run it on the host, or set lxc.mount.entry = /dev/net/tun dev/net/tun none bind,create=file',
       ),
     isPortInUse && !hasInterface && failure(`UDP port ${wireguardPort} is in use, and the WireGuard mesh needs it`, 'free that port'),
     used !== undefined &&

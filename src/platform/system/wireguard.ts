@@ -2,7 +2,7 @@
 // Guarantees: the private key is in no argument list and no error. No peer is added before the firewall has its rules.
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { open, readFile, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { PhotonError } from '#model/core/errors.ts';
 import { installPorts } from '#model/install/installation.ts';
@@ -20,6 +20,7 @@ import {
 } from '#plan/network/wireguard/peers.ts';
 import { wireguardRules, wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import type { Files } from '#platform/ports.ts';
+import { succeeds } from '#platform/promises.ts';
 import { hasTool, runProgram, runTool } from './exec.ts';
 import { applyRules, listTable, removeTable } from './packet-filter.ts';
 import { boundPorts } from './procfs.ts';
@@ -81,14 +82,15 @@ export function writeWireguardState(files: Files, paths: Paths, state: Wireguard
 
 export async function readWireguardFacts(): Promise<WireguardFacts> {
   const isPortInUse = boundPorts('udp').some(({ port }) => port === wireguardPort);
-  return { missing: await missingPackage(), hasInterface: exists(), isPortInUse };
+  return { ...(await findMissing()), hasInterface: exists(), isPortInUse };
 }
 
-async function missingPackage(): Promise<string | undefined> {
-  if (!(await hasTool('wg'))) return 'wireguard-tools';
-  if (await hasTool('wireguard-go')) return undefined;
+async function findMissing(): Promise<Pick<WireguardFacts, 'lacksTun' | 'missing'>> {
+  if (!(await hasTool('wg'))) return { missing: 'wireguard-tools' };
+  const [hasProgram, hasTun] = [await hasTool('wireguard-go'), await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close()))];
+  if (hasProgram && hasTun) return { missing: undefined };
   const trial = await runTool('unshare', ['--net', 'ip', 'link', 'add', name, 'type', 'wireguard']);
-  return trial.status === 0 ? undefined : 'wireguard-go';
+  return { missing: trial.status === 0 || hasProgram ? undefined : 'wireguard-go', lacksTun: trial.status !== 0 && !hasTun };
 }
 
 const run = (tool: string, ...args: string[]): Promise<string> => runProgram(tool, args, { signal: AbortSignal.timeout(15_000) });

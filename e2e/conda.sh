@@ -6,7 +6,7 @@ set -euo pipefail
 
 # To add a program, add its package, and its command if that has another name.
 declare -A version_of=([caddy]=2.11.2 [cosign]=3.0.4 [docker-compose]=5.5.1 [gitea]=1.25.5 [mysql]=8.4.2 [postgresql]=18.6
-  [restic]=0.18.1 [seaweedfs]=4.18 [traefik]=3.7.1 [wasmer]=7.0.1)
+  [restic]=0.18.1 [seaweedfs]=4.18 [syncthing]=2.0.15 [traefik]=3.7.1 [wasmer]=7.0.1)
 declare -A command_of=([postgresql]=postgres [seaweedfs]=weed)
 
 cache=/var/cache/photoncloud-programs

@@ -16,11 +16,16 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
   const tables = await readTables(context);
   const left = leftOnNodes(tables, new Set([id])).get(id)?.length ?? 0;
   const data = dataOn(tables, id);
+  const waits = data.some((slot) => tables.services.get(slot.split('/')[0] ?? '')?.record.mode !== 'global');
   if (left === 0 && data.length > 0)
-    throw new PhotonError('unsupported', `the node has the data of ${data.join(', ')}, and the service would wait for it`, {
-      where: nameOf('node', [id]),
-      next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
-    });
+    throw new PhotonError(
+      'unsupported',
+      `the node has the data of ${data.join(', ')}${waits ? ', and the service would wait for it' : ''}`,
+      {
+        where: nameOf('node', [id]),
+        next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
+      },
+    );
   if (left === 0) return;
   const node = found.ok && found.kind === 'node' ? found.entry.record : undefined;
   const next =

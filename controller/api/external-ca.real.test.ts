@@ -10,15 +10,15 @@ import { connect, createServer } from 'node:tls';
 import { callApi } from '#api/client.ts';
 import { findRoot, presentedRoot } from '#api/find-root.ts';
 import { paths } from '#api/protocol.ts';
-import { caExtensions, CompanyPki } from '#e2e/harness/company-pki.ts';
+import { caExtensions, CompanyPki, inDays } from '#e2e/harness/company-pki.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
-import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
+import { type Authorities, createAuthorities, generationOf, saveAuthorities } from '#pki/ca/authority.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { externalGeneration } from '#pki/ca/external.ts';
-import { issueLeaf, issueServerCertificate, issueStoreCertificate, requestAuthority } from '#pki/ca/issue.ts';
+import { issueAnchor, issueLeaf, issueServerCertificate, issueStoreCertificate, requestAuthority } from '#pki/ca/issue.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
@@ -117,15 +117,16 @@ test('no other certificate of the PKI is a node, a controller or a server of the
   }
 });
 
-test("the PKI's clients accept the certificate of a route, and the cluster's programs do not", async () => {
-  const [inside, outside] = ['api.corp.example', 'wiki.internal'];
-  const hosts = [inside, outside].map((host) => ({ host, tls: 'internal' }));
-  await put(keyOf(clusterId, 'ingress', 'edge'), { revision: 1, listen: [], routes: [], https: { hosts, peers: [] } });
+/** Returns what an ingress node gets for a route with `tls: internal`. */
+async function routeOf(host: string): Promise<{ cert: string; key: string }> {
+  const https = { hosts: [{ host, tls: 'internal' }], peers: [] };
+  await put(keyOf(clusterId, 'ingress', 'edge'), { revision: 1, listen: [], routes: [], https });
   for (const kind of ['node', 'liveness'] as const) await put(keyOf(clusterId, kind, 'edge'), {});
-  const routeOf = async (host: string) => ({
-    key,
-    cert: atob((await api.secrets.ofRoute('edge', { host, csr_pem: createCsr(publicKey) })).value),
-  });
+  return { key, cert: atob((await api.secrets.ofRoute('edge', { host, csr_pem: createCsr(publicKey) })).value) };
+}
+
+test("the PKI's clients accept the certificate of a route, and the cluster's programs do not", async () => {
+  const [inside, outside] = ['shop.corp.example', 'wiki.internal'];
   assert.equal(await refusalOf(await routeOf(inside), pki.root.certPem, inside), undefined);
   assert.match((await refusalOf(await routeOf(inside), ca.root.certPem, inside)) ?? '', /excluded subtree/);
   const { certPem } = issueServerCertificate(ca.issuing, { dns: [inside], ips: [], publicKey, now: Date.now() });
@@ -134,4 +135,31 @@ test("the PKI's clients accept the certificate of a route, and the cluster's pro
   const person = { name: 'anna', roles: [{ role: 'admin' }] } as const;
   const { value: roots = '' } = await api.secrets.answer(person, { action: 'root', scope: '_', name: 'tls-ca' });
   for (const host of [inside, outside]) assert.equal(await refusalOf(await routeOf(host), roots, host), undefined);
+});
+
+test("the PKI's clients accept no route as the API, the dashboard or the store", async () => {
+  const [ofApi, ofDashboard, ofStore] = ['api.a.corp.example', 'dashboard.b.corp.example', 'etcd.c.corp.example'];
+  const urls = { api: [`https://${ofApi}:8443`], endpoints: [`https://${ofStore}:2379`] };
+  const other = { controller_id: 'other', ...urls, master_key_ids: [], node_addresses: [], ca_ids: [], version: '1' };
+  await put(keyOf(clusterId, 'controller', 'other'), other);
+  const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()), dashboard_host: ofDashboard };
+  await put(keyOf(clusterId, 'cluster'), meta);
+  for (const host of [ofApi, ofDashboard, ofStore])
+    for (const name of [host, host.replace(/^\w+/, '*')])
+      assert.match((await refusalOf(await routeOf(name), pki.root.certPem, host)) ?? 'accepted', /unable to verify/, name);
+  assert.equal(await refusalOf(await routeOf('*.d.corp.example'), pki.root.certPem, 'shop.d.corp.example'), undefined);
+});
+
+test("after the PKI's certificate has expired, only its own clients refuse the cluster", async () => {
+  const [caKey, now] = [generateKey().privateKey, Date.now()];
+  const files = pki.answer(requestAuthority(clusterId, caKey), { endDate: inDays(-1) });
+  const answer = files.map((file) => new X509Certificate(readFileSync(file)));
+  // OpenSSL checks an answer by the real time, so the generation is built without that check.
+  const anchor = issueAnchor(answer[0]?.raw ?? assert.fail(), { clusterId, key: caKey, now: now - 400 * dayMs });
+  const { issuing } = generationOf(anchor, answer.join(''), caKey);
+  const cert = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey, now }).certPem + issuing.certPem + anchor;
+  assert.match((await refusalOf({ cert, key }, pki.root.certPem)) ?? '', /expired|self-signed/);
+  assert.equal(await refusalOf({ cert, key }, anchor), undefined);
+  const node = issueLeaf(issuing, { identity: { clusterId, kind: 'node', name: 'node-1' }, publicKey, now }).certPem + issuing.certPem;
+  assert.equal(verifyPeer(readCertificates(node), { anchors: trustAnchors(anchor), clusterId, now, revoked: new Set() }).ok, true);
 });

@@ -33,6 +33,7 @@ import {
 } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
 import { signingCa } from '#plan/certificates/ca-record.ts';
+import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
@@ -44,7 +45,7 @@ import { blocksOf, deployerRate } from '#plan/secrets/size-limits.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import { getRecord } from '#store/read.ts';
+import { getRecord, getRecords } from '#store/read.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
@@ -59,6 +60,7 @@ import { mayCertify } from '#pki/ca/external.ts';
 import type { Authority } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
+import { matchesHost } from '#pki/x509/extensions.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 
 export interface SecretsApiOptions extends TrialOptions {
@@ -168,7 +170,7 @@ export class SecretsApi {
     const { csr_pem: csr, host } = asked;
     if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
     const [own, external] = [await this.#internalCa(), await this.#externalCa()];
-    const issuer = external && mayCertify(external, host) ? external : own;
+    const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : own;
     const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
     const outcome = await audit.commit({ writes: [] }, [{ actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' }]);
@@ -190,9 +192,17 @@ export class SecretsApi {
   async #externalCa(): Promise<Authority | undefined> {
     const { authorities } = this.#options;
     const record = await getRecord(this.#options, 'ca');
-    const caId = record && signingCa(record)?.ca_id;
-    const signing = authorities.generations().find(({ issuing }) => issuing.caId === caId)?.issuing ?? authorities.signing();
+    const named = record && signingCa(record);
+    if (named && named.external_issuer === undefined) return undefined;
+    const signing = authorities.generations().find(({ issuing }) => issuing.caId === named?.ca_id)?.issuing ?? authorities.signing();
     return signing.externalRootPem === undefined ? undefined : signing;
+  }
+
+  /** Checks whether a certificate for a route's host would pass for the API, the dashboard or the store. Browsers and Go can't tell. */
+  async #isOwnHost(host: string): Promise<boolean> {
+    const [controllers, meta] = await Promise.all([getRecords(this.#options, 'controller'), getRecord(this.#options, 'cluster')]);
+    const announced = hostsOfUrls(controllers.flatMap(({ api, endpoints }) => [...api, ...endpoints]));
+    return ['localhost', ...announced, meta?.dashboard_host ?? []].flat().some((own) => matchesHost(host, own));
   }
 
   #charge(bytes: number): void {

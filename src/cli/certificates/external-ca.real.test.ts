@@ -14,6 +14,7 @@ import { readRecord } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { loadAuthorities, loadGeneration } from '#pki/ca/authority.ts';
+import { hasAnswer, readAnswer } from '#pki/ca/ca-request.ts';
 import { mayCertify } from '#pki/ca/external.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -154,21 +155,33 @@ test('the name constraints of the whole chain decide as they do in OpenSSL', asy
   const allowed = ['corp.example', 'a.corp.example', '*.a.corp.example', 'a.lan', 'email.corp.example', '10.0.9.9'];
   const names = [...allowed, 'lan', 'xcorp.example', 'mail.corp.example', 'a.mail.corp.example', 'localhost', '10.1.0.1', '::1'];
   assert.deepEqual([names.filter((name) => mayCertify(issuing, name)), names.filter(isVerified)], [allowed, allowed]);
+  assert.equal(mayCertify(issuing, '*.corp.example'), false, 'it would pass for mail.corp.example');
 });
 
-test('no certificate outlives the first one of the chain to expire, and doctor warns 180 days before', async () => {
+test('doctor warns 180 days before the first certificate of the chain expires, and the cluster still issues afterwards', async () => {
   const { caDir, csr, finish, next, record, rotate } = await bed();
   const issuer = pki.authority({ endDate: inDays(200) });
   await rotate('--signed-ca', ...pki.answer(csr, {}, issuer));
   const [{ issuing }, end] = [await next(), new X509Certificate(issuer.certPem).validToDate.getTime()];
   await finish();
   const identity = { clusterId: 'demo', kind: 'node', name: 'n1' } as const;
-  assert.equal(issueLeaf(issuing, { identity, publicKey: generateKey().privateKey, now: end - dayMs }).notAfter, end);
+  assert.equal(issueLeaf(issuing, { identity, publicKey: generateKey().privateKey, now: end + dayMs }).notAfter, end + 91 * dayMs);
   assert.deepEqual(expiryTroubles(await record(), end - 181 * dayMs), []);
-  assert.match(expiryTroubles(await record(), end - 179 * dayMs)[1]?.message ?? '', new RegExp(`issuing CA ${issuing.caId} expires in`));
+  assert.match(expiryTroubles(await record(), end - 179 * dayMs)[0]?.message ?? '', new RegExp(`issuing CA ${issuing.caId} expires in`));
   // Backups and `store secure` try each CA of the directory that can still sign.
-  const later = await StoreCa.open({ dir: caDir, passphrase: undefined }, 'demo', end + dayMs);
-  assert.equal(later.current().map((generation) => later.own(generation)).length, 1);
+  const countAt = async (now: number): Promise<number> => {
+    const later = await StoreCa.open({ dir: caDir, passphrase: undefined }, 'demo', now);
+    return later.current().map((generation) => later.own(generation)).length;
+  };
+  assert.deepEqual([await countAt(end + dayMs), await countAt(issuing.certificate.validToDate.getTime() - 1)], [2, 1]);
+});
+
+test('a prolonged certificate for the key of a CA does not count as its answer', async () => {
+  const { caDir, csr, rotate } = await bed();
+  const [first, prolonged] = [pki.answer(csr), pki.answer(csr, { endDate: inDays(900) })];
+  await rotate('--signed-ca', ...first);
+  const has = async (files: string[]) => hasAnswer({ caDir }, await readAnswer(files));
+  assert.deepEqual([await has(first), await has(prolonged)], [true, false]);
 });
 
 test('only --self-signed replaces an external CA, or a request for one, with a self-signed CA', async () => {

@@ -3,7 +3,7 @@
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
-import { acceptAnswer, describeRequest, findAnswered, readAnswer, refuseOpenRequest, writeRequest } from '#pki/ca/ca-request.ts';
+import { acceptAnswer, describeRequest, hasAnswer, readAnswer, refuseOpenRequest, writeRequest } from '#pki/ca/ca-request.ts';
 import type { InstallRequest } from '#plan/install/install.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';
 import type { InstallHost } from '#install/context.ts';
@@ -30,7 +30,7 @@ export async function readExternalCa(
     return undefined;
   }
   // The same command continues an interrupted installation.
-  if (answer ? await findAnswered(place, answer) : caCsr === undefined) return undefined;
+  if (answer ? await hasAnswer(place, answer) : caCsr === undefined) return undefined;
   const flag = answer ? '--signed-ca' : '--ca-csr';
   throw new PhotonError('invalid_argument', `${flag} would have no effect: the cluster ${clusterId} exists, and has a CA`, {
     next: `Omit the flag. To replace the CA: photoncloud-ctl cert rotate-ca ${flag} FILE`,

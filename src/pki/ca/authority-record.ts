@@ -4,8 +4,9 @@ import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
 import type { Authorities, RootAuthority } from './authority.ts';
+import { wholeChainOf } from './issue.ts';
 import { oneLine } from '#pki/verify.ts';
-import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
+import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 
 type CaFacts = Pick<AuthorityRecord, 'ca_id' | 'fingerprint_sha256' | 'not_after'>;
 
@@ -15,10 +16,10 @@ export interface GenerationFacts {
   issuing: CaFacts & Pick<AuthorityRecord, 'external_issuer'>;
 }
 
-/** The public facts of a generation's certificates. */
+/** The public facts of a generation's certificates. An external CA expires with the first certificate of its chain that does. */
 export function generationFacts({ root, issuing }: Authorities): GenerationFacts {
   const external = issuing.externalRootPem !== undefined && { external_issuer: oneLine(new X509Certificate(issuing.certPem).issuer) };
-  return { root: factsOf(root), issuing: { ...factsOf(issuing), ...external } };
+  return { root: factsOf(root), issuing: { ...factsOf(issuing, readCertificates(wholeChainOf(issuing))), ...external } };
 }
 
 /** Root and issuing CA of a generation. Its root is to be trusted at once; `state` is that of the issuing CA. */
@@ -37,10 +38,10 @@ export function firstRecord(generations: readonly Authorities[], signingId: stri
   return { authorities: [...new Map(authorities.map((authority) => [authority.ca_id, authority])).values()] };
 }
 
-function factsOf({ certificate, certPem, caId }: RootAuthority): CaFacts {
+function factsOf({ certificate, certPem, caId }: RootAuthority, chain: readonly Uint8Array[] = []): CaFacts {
   return {
     ca_id: caId,
     fingerprint_sha256: fingerprintSha256(certPem),
-    not_after: timestamp(readCertificate(certificate.raw).notAfter),
+    not_after: timestamp(Math.min(...[certificate.raw, ...chain].map((bytes) => readCertificate(bytes).notAfter))),
   };
 }

@@ -96,6 +96,12 @@ export async function findAnswered({ caDir, passphrase }: Place, answer: readonl
   return dir === undefined ? undefined : loadGeneration(dir, passphrase);
 }
 
+/** Checks whether the CA directory has this answer. A prolonged certificate for the same key is another answer. */
+export async function hasAnswer(place: Place, answer: readonly X509Certificate[]): Promise<boolean> {
+  const saved = await findAnswered(place, answer);
+  return saved !== undefined && answer.some(({ raw }) => raw.equals(new X509Certificate(saved.issuing.certPem).raw));
+}
+
 /** Returns the generation for the answer to the open request. Writes nothing. Throws `invalid_argument`. */
 export async function acceptAnswer(
   place: Place,

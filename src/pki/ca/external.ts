@@ -1,6 +1,6 @@
 // Checks the certificate that an external PKI has issued for the cluster's CA, and makes a generation of it (ADR 43).
 // Guarantees: the root of the generation is a self-signed certificate for the CA's own key, so the cluster trusts nothing else that the PKI
-// issues. That root expires with the first certificate of the chain that does. Writes nothing.
+// issues. That root is valid for ten years, so the cluster continues to work when the PKI's certificates expire. Writes nothing.
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
@@ -17,7 +17,7 @@ import { type Authority, issueAnchor, issueServerCertificate, wholeChainOf } fro
 
 /** With the API's own certificate and the cluster's root instead of the PKI's, this is the most that a client of the cluster reads. */
 const maxChain = 5;
-/** Routes refuse a certificate with less than 30 days left, and a rotation takes time too. */
+/** The PKI needs time for the next answer, and a rotation takes time too. */
 const minLifetimeDays = 60;
 
 /** What the PKI's answer is checked against. */
@@ -38,8 +38,7 @@ export async function externalGeneration(certificates: readonly X509Certificate[
   const { clusterId, key, names, now } = request;
   const chain = chainOf(certificates, key);
   for (const [below, certificate] of chain.entries()) checkAuthority(certificate, below, request);
-  const notAfter = Math.min(...chain.map(({ validToDate }) => validToDate.getTime()));
-  const generation = generationOf(issueAnchor(chain[0].raw, { clusterId, key, now, notAfter }), chain.join(''), key);
+  const generation = generationOf(issueAnchor(chain[0].raw, { clusterId, key, now }), chain.join(''), key);
   await tryHandshake(generation.issuing, names, now);
   return generation;
 }

@@ -19,7 +19,7 @@ import { type SpiffeIdentity, spiffeId, trustDomain } from '#pki/spiffe.ts';
 export interface Authority {
   /** What follows its certificates in a chain: its own, and for an external CA the PKI's intermediates. */
   certPem: string;
-  /** Has its name, key id and validity. For an external CA it is the anchor, which has the validity of the whole chain. */
+  /** Has its name, key id and validity. For an external CA it is the anchor, which outlives the PKI's certificate. */
   certificate: X509Certificate;
   key: KeyObject;
   /** First 16 hex digits of the SHA-256 of the public key. */
@@ -174,10 +174,7 @@ const anchorPrefix = `spiffe://${trustDomain}/`;
  * Issues the anchor of an external CA, in PEM: a self-signed certificate with the name and the key of `signed`, which is DER. The PKI
  * chooses that name, so a URI names the cluster. The anchor excludes the certificates of routes, whose host names deployers choose.
  */
-export function issueAnchor(
-  signed: Uint8Array,
-  { clusterId, key, notAfter, now }: { clusterId: string; key: KeyObject; now: number; notAfter: number },
-): string {
+export function issueAnchor(signed: Uint8Array, { clusterId, key, now }: { clusterId: string; key: KeyObject; now: number }): string {
   const { subjectKeyId } = readCertificate(signed);
   const extensions = [
     ...authorityExtensions(0),
@@ -185,9 +182,8 @@ export function issueAnchor(
     // Not critical: Go, and so etcd and Caddy, would refuse a root with a critical constraint of this kind.
     ext.extension(ext.oids.nameConstraints, false, ext.withoutRoutes),
   ];
-  const lifetimeMs = Math.min(authorityLifetimeMs, notAfter - now);
   const keyId = subjectKeyId === undefined ? undefined : Buffer.from(subjectKeyId, 'hex');
-  return issue({ key }, { publicKey: key, now, lifetimeMs, subject: subjectOf(signed), extensions, keyId }).certPem;
+  return issue({ key }, { publicKey: key, now, lifetimeMs: authorityLifetimeMs, subject: subjectOf(signed), extensions, keyId }).certPem;
 }
 
 /** Returns the cluster that the anchor of an external CA names; undefined for any other certificate. */

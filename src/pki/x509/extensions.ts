@@ -172,7 +172,15 @@ export function permitsName(value: Uint8Array | undefined, name: string): boolea
       .flatMap((base) => (der.isContext(base, address ? generalNames.ip : generalNames.dns) ? [der.contentOf(base, what)] : [])),
   );
   const covers = (base: Buffer): boolean => (address ? isInNetwork(address, base) : isInDomain(name, base.toString('latin1')));
-  return (permitted.length === 0 || permitted.some(covers)) && !excluded.some(covers);
+  // OpenSSL lets a wildcard pass for an excluded name.
+  const excludes = (base: Buffer): boolean => covers(base) || matchesHost(name, base.toString('latin1'));
+  return (permitted.length === 0 || permitted.some(covers)) && !excluded.some(excludes);
+}
+
+/** Checks whether clients accept a certificate for `name`, which may be a wildcard, from this host. */
+export function matchesHost(name: string, host: string): boolean {
+  const plain = host.toLowerCase().replace(/\.$/, '');
+  return name === plain || name === plain.replace(/^[^.]+/, '*');
 }
 
 /** `network`: an address, then its mask. */

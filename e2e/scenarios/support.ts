@@ -9,6 +9,7 @@ import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { ReasonDetails } from '#model/core/generated.ts';
 import { type Cluster, type ClusterOptions, run, startCluster, direct } from '#e2e/harness/cluster.ts';
 import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { key, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
 import { patienceMs, type Program, waitFor } from '#e2e/harness/scratch.ts';
 import type Docker from 'dockerode';
@@ -388,4 +389,12 @@ export async function nodesActive(cluster: Cluster): Promise<void> {
     return states.every((state) => state === 'active');
   };
   await eventually(cluster, 'every node to be active', look);
+}
+
+/** Creates `benchImage`, and from it the image `busybox`, which `cp` and `debug` run. */
+export async function addBusybox(engine: DockerEngineHandle): Promise<void> {
+  await ensureBenchImage(engine);
+  const install = '/busybox mkdir /bin /data && /busybox chown 1234 /data && /busybox --install -s /bin';
+  await docker(engine, 'run', '--name', 'base', '--network', 'none', benchImage, '/busybox', 'sh', '-c', install);
+  await docker(engine, 'commit', '--change', 'CMD ["httpd","-f","-p","8080","-h","/www"]', 'base', 'busybox');
 }

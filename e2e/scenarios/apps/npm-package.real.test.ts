@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, type Output, run } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { benchImage } from '#e2e/harness/images.ts';
 import { programDir } from '#e2e/harness/programs.ts';
-import { startScene } from '#e2e/scenarios/support.ts';
+import { addBusybox, startScene } from '#e2e/scenarios/support.ts';
 import { packNpm } from '#package/npm.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { version } from '#platform/version.ts';
@@ -25,7 +25,7 @@ before(async () => {
   engine = await startPrivateDocker();
   // No registry may answer for the image.
   process.env['HTTPS_PROXY'] = 'http://127.0.0.1:1';
-  await ensureBenchImage(engine);
+  await addBusybox(engine);
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
   ({ cluster } = await startScene(direct, { name: 'npm', nodes: 1, firstHost: 234, environment: 'prod', caddy: false }));

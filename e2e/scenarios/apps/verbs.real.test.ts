@@ -9,12 +9,12 @@ import { commandLine } from '#agent/processes/command-line.ts';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { startCopy, startExec } from '#agent/drivers/docker/exec.ts';
 import { type Cluster, ctlEnvironment } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { benchImage } from '#e2e/harness/images.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { startSocketProxy } from '#e2e/harness/socket-proxy.ts';
-import { apply, containers, docker, eventually, instances, readRecord, startScene } from '#e2e/scenarios/support.ts';
+import { addBusybox, apply, containers, docker, eventually, instances, readRecord, startScene } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
 
@@ -33,10 +33,7 @@ before(async () => {
   engine = await startPrivateDocker();
   // No registry may answer for busybox.
   process.env['HTTPS_PROXY'] = 'http://127.0.0.1:1';
-  await ensureBenchImage(engine);
-  const install = '/busybox mkdir /bin /data && /busybox chown 1234 /data && /busybox --install -s /bin';
-  await docker(engine, 'run', '--name', 'base', '--network', 'none', benchImage, '/busybox', 'sh', '-c', install);
-  await docker(engine, 'commit', '--change', 'CMD ["httpd","-f","-p","8080","-h","/www"]', 'base', 'busybox');
+  await addBusybox(engine);
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
   ({ cluster } = await startScene(direct, { name: 'verbs', nodes: 1, firstHost: 238, environment: 'prod', caddy: false }));

@@ -38,7 +38,7 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
   docker: {
     engine: described(
       { enum: Object.keys(containerEngines) },
-      'The container engine. Default: `docker`. [Podman](docs/guides/podman.md) needs root and `mesh.packet_filter`.',
+      'The container engine. The default is Docker. [Podman](docs/guides/podman.md) needs root and `mesh.packet_filter`.',
     ),
     socket: described(
       path,

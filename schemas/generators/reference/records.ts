@@ -5,7 +5,7 @@ import { abilitiesOf, driverFields, driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { rootOf } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
-import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
+import { resolveSchema, schemaOf } from '#model/validation/schema.ts';
 import { allKinds, isOperatorKind } from '#ops/store/kinds.ts';
 import { ownerOf } from '#ops/write/field-ownership.ts';
 import GithubSlugger, { slug } from 'github-slugger';
@@ -24,7 +24,7 @@ export function placeOfKind(kind: Kind): string {
 
 /** Resolves all references. The `properties` of a shared object keep their identity, by which `Sections` recognizes it. */
 function resolved(raw: ApiSchema): ApiSchema {
-  const schema: ApiSchema = resolveSchema(raw as Schema);
+  const schema: ApiSchema = resolveSchema(raw);
   const { additionalProperties: values, items } = schema;
   return {
     ...schema,

@@ -44,7 +44,11 @@ async function withFullAccess(context: StoreContext, ca: CaSource, act: (context
     const { connection } = await findAdministrator({ ...context, clusterId }, ca);
     if (!connection) throw thrown;
     const store = openEtcd(connection);
-    await act({ ...context, connection, store }).finally(() => store.close());
+    try {
+      await act({ ...context, connection, store });
+    } finally {
+      await store.close();
+    }
   }
 }
 

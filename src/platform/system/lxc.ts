@@ -7,6 +7,8 @@ import { hasTool, runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
 import { readUnitState } from './systemd.ts';
 
+const dockerProgram = 'docker';
+
 const errorOf = (trial: Promise<unknown>): Promise<string | undefined> =>
   trial.then(
     () => undefined,
@@ -18,7 +20,7 @@ export async function readLxc(): Promise<LxcFacts | undefined> {
   if ((await diskFiles.read('/run/systemd/container'))?.trim() !== 'lxc') return undefined;
   const [uidMap = '', gidMap = ''] = await Promise.all(['uid', 'gid'].map((kind) => diskFiles.read(`/proc/self/${kind}_map`)));
   // A request to the socket would start dockerd.
-  const hasDocker = (await hasTool('docker')) && (await readUnitState('docker.service')).isActive;
+  const hasDocker = (await hasTool(dockerProgram)) && (await readUnitState('docker.service')).isActive;
   return {
     uidMap,
     gidMap,
@@ -30,8 +32,12 @@ export async function readLxc(): Promise<LxcFacts | undefined> {
 /** Runs the machine's own `true` in an empty image, so that it needs no registry. */
 async function runContainer(): Promise<void> {
   const docker = (...args: string[]): Promise<string> =>
-    runProgram('docker', [`--host=unix://${containerEngines.docker.socket}`, ...args], { input: Buffer.alloc(1024) });
+    runProgram(dockerProgram, [`--host=unix://${containerEngines.docker.socket}`, ...args], { input: Buffer.alloc(1024) });
   const image = (await docker('import', '-')).trim();
   const mounts = ['/usr', '/lib', '/lib64'].filter(existsSync).map((path) => `--volume=${path}:${path}:ro`);
-  await docker('run', '--rm', ...mounts, image, '/usr/bin/true').finally(() => errorOf(docker('rmi', '--force', image)));
+  try {
+    await docker('run', '--rm', ...mounts, image, '/usr/bin/true');
+  } finally {
+    await errorOf(docker('rmi', '--force', image));
+  }
 }

@@ -5,7 +5,7 @@
 # debootstrap builds the root file system of booted machines.
 # `all` also installs the servers that only `make test-all` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
-# `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks.
+# `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks and for bundles of RAUC.
 # `package` installs only the tools of `make package`.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
@@ -42,8 +42,9 @@ if [[ ${1:-} == package ]]; then
   file_of=()
 fi
 if [[ ${1:-} == vm ]]; then
-  package_of=([qemu-system-x86_64]=qemu-system-x86 [qemu-img]=qemu-utils [mkfs.ext4]=e2fsprogs)
-  file_of=()
+  package_of=([qemu-system-x86_64]=qemu-system-x86 [qemu-img]=qemu-utils [mkfs.ext4]=e2fsprogs [rauc]=rauc [mksquashfs]=squashfs-tools)
+  package_of+=([grub-mkimage]=grub-common [openssl]=openssl)
+  file_of=([grub-pc-bin]=/usr/lib/grub/i386-pc/boot.img)
 fi
 if [[ ${1:-} == list ]]; then
   printf '%s\n' "${!package_of[@]}"

@@ -285,7 +285,15 @@ export const schema: ConfigSchema = {
     ),
     os_update: described(
       section({
-        updater: described({ enum: ['apt'] }, 'The program that updates this machine. Without it, the node refuses `node update-os`.'),
+        updater: described(
+          { enum: ['apt', 'rauc'] },
+          'The program that updates this machine. Without it, the node refuses `node update-os`.',
+        ),
+        // It becomes an argument of rauc, which every user of the machine can read.
+        bundle: described(
+          { type: 'string', pattern: '^(/|https?://[^/@]+/)', title: 'a path that begins with /, or an HTTP(S) URL without a login' },
+          'For `rauc`: the path or the URL of the bundle that this machine installs.',
+        ),
       }),
       'Allows [updates of the operating system](docs/guides/os-updates.md).',
     ),

@@ -56,8 +56,8 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   caddy: { mode: 'managed' | 'external' | 'off'; command: string[]; user: string; admin: string; listen: string[] };
   /** `command` moves the floating address to this machine. */
   floating?: { command?: string[] };
-  /** Without `updater`, the node refuses `node update-os`. */
-  os_update?: { updater?: OsUpdate['updater'] };
+  /** Without `updater`, the node refuses `node update-os`. `bundle`: for RAUC. */
+  os_update?: { updater?: OsUpdate['updater']; bundle?: string };
   health: HealthSection;
   log: LogSection;
 }
@@ -90,6 +90,12 @@ function checked(value: unknown, file: string): AgentConfig {
     throw new PhotonError('invalid_config', '$.caddy.user: missing, but caddy.mode is external', {
       where: file,
       expected: 'the user that your Caddy runs as, such as "caddy": only this user can reach the services of routes',
+    });
+  }
+  if (config.os_update?.updater === 'rauc' && config.os_update.bundle === undefined) {
+    throw new PhotonError('invalid_config', '$.os_update.bundle: missing, but os_update.updater is rauc', {
+      where: file,
+      expected: 'the path or the URL of the bundle that this machine installs',
     });
   }
   const { from, to } = config.process.uid_range;

@@ -4,6 +4,7 @@ import type { NodeReport, OsUpdate } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
+import type { BootedSlot } from '#plan/reboots/os-update.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
 import type {
   BasePorts,
@@ -66,6 +67,8 @@ export interface OsUpdater {
   /** Starts the step that the saved state of the update names. That process replaces the state with its result. */
   start(): Promise<void>;
   isRunning(): Promise<boolean>;
+  /** Absent unless the machine has two slots. */
+  slots?: { booted(): Promise<BootedSlot>; markGood(name: string): Promise<void> };
 }
 
 export interface AgentInterfaces extends BasePorts {

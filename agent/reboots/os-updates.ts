@@ -7,7 +7,17 @@ import type { Part, PassResult } from '#agent/core/part.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { isOpen, nextOfUpdate, orderedStep, type SavedUpdate, type UpdateAction, whyInactive, withState } from '#plan/reboots/os-update.ts';
+import {
+  isOpen,
+  nextOfUpdate,
+  orderedStep,
+  type SavedUpdate,
+  steadyMs,
+  type UpdateAction,
+  type UpdateFacts,
+  whyInactive,
+  withState,
+} from '#plan/reboots/os-update.ts';
 import { parseUpdate } from './updater.ts';
 
 type OsUpdatesOptions = Pick<AgentInterfaces, 'clock' | 'facts' | 'files' | 'log' | 'policy'> & {
@@ -29,10 +39,13 @@ export class OsUpdates implements Part {
   #loop: Promise<void> | undefined;
   #saved: SavedUpdate | undefined;
   #node: Node | undefined;
+  #slot: UpdateFacts['slot'];
+  #slotDueAtMs = 0;
   #activeSinceMs: number | undefined;
 
   constructor(options: OsUpdatesOptions) {
     this.#options = options;
+    this.#slot = options.updater.slots && 'unknown';
   }
 
   async start(): Promise<void> {
@@ -75,6 +88,7 @@ export class OsUpdates implements Part {
   async #advance(): Promise<void> {
     const { clock, facts, files, paths, policy, updater } = this.#options;
     const { bootId } = facts;
+    await this.#readSlot();
     if (isOpen(this.#saved, bootId) || orderedStep(this.#saved, this.#node, bootId)) {
       // In this order: an updater writes its result before it exits.
       const isRunning = await updater.isRunning();
@@ -91,6 +105,7 @@ export class OsUpdates implements Part {
       node: this.#node,
       mayReboot: policy.rules().reboot !== false,
       activeMs,
+      slot: this.#slot,
     });
     if (action) await this.#apply(action);
   }
@@ -99,13 +114,34 @@ export class OsUpdates implements Part {
     if (this.#activeSinceMs !== undefined) this.#activeSinceMs = this.#options.clock.monotonic();
   }
 
+  async #readSlot(): Promise<void> {
+    const { clock, log, updater } = this.#options;
+    if (this.#slot !== 'unknown' || clock.monotonic() < this.#slotDueAtMs) return;
+    try {
+      this.#slot = await updater.slots?.booted();
+    } catch (err) {
+      this.#slotDueAtMs = clock.monotonic() + steadyMs;
+      log.warn({ err }, 'could not find the booted slot');
+    }
+  }
+
   async #apply(action: UpdateAction): Promise<void> {
+    const { facts, log, updater } = this.#options;
     if ('save' in action) return this.#save(action.save);
     try {
-      await this.#save(action.start);
-      await this.#options.updater.start();
+      if ('start' in action) {
+        await this.#save(action.start);
+        return await updater.start();
+      }
+      await updater.slots?.markGood(action.markGood);
+      this.#slot = { name: action.markGood, isGood: true };
+      log.info({ slot: action.markGood }, 'the node is active: marked the booted slot as good');
     } catch (err) {
-      await this.#save(withState(action.start, 'failed', `could not start the updater: ${asPhotonError(err).message}`));
+      const problem = `could not ${'start' in action ? 'start the updater' : 'mark the booted slot as good'}: ${asPhotonError(err).message}`;
+      log.warn({}, problem);
+      this.#restartActiveTime();
+      const open = isOpen(this.#saved, facts.bootId) ? this.#saved : orderedStep(this.#saved, this.#node, facts.bootId);
+      if (open) await this.#save(withState(open, 'failed', problem));
     }
   }
 

@@ -10,6 +10,7 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { checkApt, installApt } from './apt.ts';
+import { checkBundle, installBundle, raucSlots } from './rauc.ts';
 
 const unit = 'photoncloud-os-update.service';
 
@@ -38,20 +39,21 @@ export function openOsUpdater({ file = defaultConfigFile, os_update: { updater }
     const properties = ['--description=PhotonCloud update of the operating system', '--service-type=exec'];
     await runProgram('systemd-run', ['--quiet', '--collect', `--unit=${unit}`, ...properties, ...command]);
   };
-  return updater && { name: updater, start, isRunning: isUpdaterRunning };
+  return updater && { name: updater, start, isRunning: isUpdaterRunning, ...(updater === 'rauc' && { slots: raucSlots }) };
 }
 
 /** Carries out the step that the saved state names, and replaces the state with the result. Throws if there is no such step. */
 export async function runUpdateStep(config: AgentConfig, signal: AbortSignal, print: (text: string) => void): Promise<void> {
   const path = pathsOf(config.data_dir).osUpdate;
   const saved = parseUpdate(await diskFiles.read(path));
-  const { updater } = config.os_update ?? {};
+  const { bundle = '', updater } = config.os_update ?? {};
   if (!updater || (saved?.state !== 'checking' && saved?.state !== 'installing'))
     throw new PhotonError('conflict', 'no update is ordered', { next: 'To start one: photoncloud-ctl node update-os' });
   const save = (next: SavedUpdate): Promise<void> => diskFiles.write(path, `${JSON.stringify(next)}\n`, 0o600);
   const onWait = (cause: string): Promise<void> => save({ ...saved, waits_for: cause });
   const steps = {
     apt: { checking: () => checkApt({ signal, print, onWait }), installing: () => installApt({ signal, print, onWait }) },
+    rauc: { checking: () => checkBundle(bundle, signal), installing: () => installBundle(bundle, signal) },
   };
   const result = await steps[updater][saved.state]().then(
     (found) => ({ ...saved, ...found }),

@@ -1,4 +1,4 @@
-// `node update-os` with real apt, against a repository on each machine.
+// `node update-os` with real apt, against a repository on each machine. e2e/vm has RAUC, which needs a boot loader.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import { readRecord } from '#e2e/harness/records.ts';

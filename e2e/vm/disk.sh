@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # disk.sh IMAGE: prints the directory with the `disk`, the `kernel` and the SSH `key` of virtual machines, and builds it first if it is
-# missing. IMAGE: a root file system of e2e/machines/image.sh. The disk adds Debian's kernel and AppArmor to it. Needs root.
+# missing. IMAGE: a root file system of e2e/machines/image.sh. The disk adds Debian's kernel, AppArmor and RAUC to it. Needs root.
 # Guarantees: a directory with this name is complete. A change of this file or of the image gives another name.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -12,13 +12,14 @@ partial=$image-vm.partial
 install_packages='
   export DEBIAN_FRONTEND=noninteractive
   apt-get -q -o Acquire::Check-Valid-Until=false -o Acquire::Languages=none update
-  apt-get -qy install --no-install-recommends apparmor git kmod wireguard-go-
+  apt-get -qy install --no-install-recommends apparmor git kmod rauc-service squashfs-tools grub-common wireguard-go-
   cd /tmp
   apt-get -q download $(apt-cache depends linux-image-cloud-amd64 | grep -o "linux-image-[0-9].*")
   dpkg-deb --fsys-tarfile linux-*.deb | tar -x --keep-directory-symlink -C /
   rm linux-*.deb
   depmod $(ls /lib/modules)
   apt-get clean
+  systemctl disable grub-common.service
   systemctl enable hardware.service'
 
 # The variables come from the command line of the kernel.

@@ -17,12 +17,24 @@ const system = 'debian-13';
 const emulatedPatienceMs = 4 * patienceMs;
 const shellLine = (command: readonly string[]): string => command.map(quote).join(' ');
 
-/** Boots a new virtual machine on a new network. `name`: of the kept logs. */
-export async function bootVirtualMachine(name: string, hostname: string): Promise<Site<[string]>> {
+async function findBase(): Promise<string> {
   const building = promisify(execFile)(join(import.meta.dirname, 'disk.sh'), [await findImage(system)]);
   building.child.stderr?.pipe(process.stderr);
-  const base = (await building).stdout.trim();
-  return bootMachines(name, [hostname], system, (hardware) => new VirtualMachine(hardware, base));
+  return (await building).stdout.trim();
+}
+
+/** Boots a new virtual machine on a new network. `name`: of the kept logs. */
+export async function bootVirtualMachine(name: string, hostname: string): Promise<Site<[string]>> {
+  const base = await findBase();
+  return bootMachines(name, [hostname], system, (hardware) => new VirtualMachine(hardware, base, 'kernel'));
+}
+
+/** Boots the virtual machine `one`, which has two RAUC slots and returns from a reboot by itself, and `laptop`, which is not emulated. */
+export async function bootWithSlots(name: string): Promise<Site<[string, string]>> {
+  const base = await findBase();
+  const create = (hardware: Hardware): Machine =>
+    hardware.name === 'one' ? new VirtualMachine(hardware, base, 'slots') : new Machine(hardware);
+  return bootMachines(name, ['one', 'laptop'], system, create);
 }
 
 class VirtualMachine extends Machine {
@@ -30,15 +42,18 @@ class VirtualMachine extends Machine {
   /** The directory of disk.sh. */
   readonly #base: string;
   readonly #client: string;
+  readonly #start: string;
 
-  constructor(hardware: Hardware, base: string) {
+  /** `start`: as boot.sh describes it. */
+  constructor(hardware: Hardware, base: string, start: 'kernel' | 'slots') {
     super(hardware);
     this.#base = base;
+    this.#start = start;
     this.#client = hardware.net.address(hardware.last + 100);
   }
 
   protected override firstProcess(): string[] {
-    return [join(import.meta.dirname, 'boot.sh'), this.disk, this.#base, this.name, this.#client];
+    return [join(import.meta.dirname, 'boot.sh'), this.disk, this.#base, this.name, this.#client, this.#start];
   }
 
   protected override isReachable(): boolean {
@@ -55,6 +70,9 @@ class VirtualMachine extends Machine {
       ControlMaster: 'auto',
       ControlPath: join(this.disk, 'ssh'),
       ControlPersist: 'yes',
+      // After a reboot, only a packet shows that the connection is lost. A slow machine must not count as that.
+      ServerAliveInterval: 15,
+      ServerAliveCountMax: 1000,
     };
     const ssh = ['ssh', '-F', 'none', ...Object.entries(options).map(([name, value]) => `-o${name}=${value}`)];
     return super.commandLine([...ssh, `root@${this.ip}`, shellLine(command)]);

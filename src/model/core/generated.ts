@@ -4689,7 +4689,7 @@ export interface OsUpdate {
   /**
    * The program that updates the machine.
    */
-  updater: 'apt';
+  updater: 'apt' | 'rauc';
   /**
    * The update that `state` is about, as `reboot.update` of the node has named it.
    */

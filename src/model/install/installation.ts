@@ -8,6 +8,8 @@ export const installPaths = {
   current: '/opt/photoncloud/current',
   previous: '/opt/photoncloud/previous',
   settings: '/etc/photoncloud',
+  /** Names the RAUC slot on which the node was last active. photoncloud-slot.service reads it, and knows no `data_dir`. */
+  goodSlot: '/etc/photoncloud/good-slot',
   /** The administrator's configuration of photoncloud-ctl. */
   config: '/etc/photoncloud/config.toml',
   ca: '/etc/photoncloud/ca',

@@ -58,7 +58,7 @@ export function rebootRefusal({ liveness, nodes }: ClusterTables, node: Node, is
   if (policy?.reboot === false) return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
   if (!liveness.has(id)) return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
   if (isUpdate && !node.os_update)
-    return refusal('policy_refused', lacksUpdater, 'Set updater = "apt" under [os_update] there, and restart its agent');
+    return refusal('policy_refused', lacksUpdater, 'Set updater = "apt" or "rauc" under [os_update] there, and restart its agent');
   const twin = [...nodes.values()].find(({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id);
   return twin && refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand');
 }

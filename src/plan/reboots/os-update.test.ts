@@ -10,7 +10,7 @@ const unfit: Node = {
   ...active,
   conditions: [{ type: 'engine_unreachable', reason: 'engine_unreachable', message: 'no Docker', since: update }],
 };
-const facts: UpdateFacts = { bootId: 'boot', node: active, mayReboot: true, activeMs: steadyMs };
+const facts: UpdateFacts = { bootId: 'boot', node: active, mayReboot: true, activeMs: steadyMs, slot: undefined };
 
 const saved = (state: SavedUpdate['state'], more: Partial<SavedUpdate> = {}): SavedUpdate => ({
   update,
@@ -28,6 +28,7 @@ function ordered(phase: Reboot['phase'], more: Partial<Node> = {}): Node {
 function next(state: SavedUpdate | undefined, more: Partial<UpdateFacts> = {}): string {
   const action = nextOfUpdate(state, { ...facts, ...more });
   if (!action) return 'wait';
+  if ('markGood' in action) return `mark ${action.markGood}`;
   return 'start' in action ? `start ${action.start.state}` : `${action.save.state}: ${action.save.waits_for ?? action.save.message}`;
 }
 
@@ -53,4 +54,26 @@ test('an update is done only after its reboot, and after the node has stayed act
   assert.equal(next(saved('installed'), { node: unfit }), 'installed: no Docker');
   assert.equal(next(saved('needs_reboot')), 'wait');
   assert.equal(next(saved('needs_reboot'), { bootId: 'next' }), 'done: installed; rebooted');
+});
+
+test('a new slot is marked as good only once a controller has seen the node, and it has stayed without a fault', () => {
+  const [state, trial] = [saved('needs_reboot', { from_slot: 'A' }), { bootId: 'next', slot: { name: 'B', isGood: false } }];
+  assert.equal(next(state, { ...trial, node: undefined }), 'needs_reboot: its agent has not reached the store');
+  assert.equal(next(state, { ...trial, node: ordered('ordered') }), 'needs_reboot: no controller has seen its agent');
+  assert.equal(next(state, { ...trial, node: unfit }), 'needs_reboot: no Docker');
+  assert.equal(next(state, { ...trial, activeMs: steadyMs - 1 }), 'needs_reboot: it must stay active for 30s');
+  assert.equal(next(undefined, { ...trial, node: ordered('checking'), activeMs: 0 }), 'wait');
+  assert.equal(next(state, { ...trial, slot: 'unknown' }), 'needs_reboot: rauc status fails');
+  assert.equal(next(state, trial), 'mark B');
+  assert.equal(next(undefined, { ...trial, node: ordered('checking') }), 'mark B');
+  assert.equal(next(state, { ...trial, slot: { name: 'B', isGood: true } }), 'done: installed; rebooted into slot B');
+});
+
+test('a boot of the previous slot fails the update, with what the new image has waited for', () => {
+  const back = { bootId: 'next', slot: { name: 'A', isGood: true } };
+  assert.match(next(saved('needs_reboot', { from_slot: 'A' }), back), /^failed: .*fallen back to slot A: the new image did not boot/);
+  assert.match(
+    next(saved('needs_reboot', { from_slot: 'A', waits_for: 'no Docker' }), back),
+    /^failed: .*did not become active: no Docker$/,
+  );
 });

@@ -1,6 +1,6 @@
 // Decides what an agent does next for an update of its operating system. Pure.
 // Guarantees: a record says only when the node's own updater runs. Nothing is installed unless the node is drained for that update. An update
-// is done only after the node has stayed active. An updater that exits without a result has failed.
+// is done, and a slot is marked good, only after the node has stayed active. An updater that exits without a result has failed.
 import { age } from '#model/core/duration.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
 import { faultAfterReboot, forbidsReboot, isRebooting } from './record.ts';
@@ -11,10 +11,18 @@ export interface SavedUpdate extends Pick<OsUpdate, 'message' | 'waits_for'> {
   state: NonNullable<OsUpdate['state']>;
   /** In which the updater ran. */
   boot_id: string;
+  /** The slot that ran while the updater wrote the other one. */
+  from_slot?: string;
 }
 
 /** How a step of an updater has ended. `installed`: nothing is left to do, even if there was nothing to install. */
-export type StepResult = { state: 'available' | 'needs_reboot' | 'installed'; message: string };
+export type StepResult = Pick<SavedUpdate, 'from_slot'> & { state: 'available' | 'needs_reboot' | 'installed'; message: string };
+
+/** `isGood`: the node has been active on this slot. */
+export interface BootedSlot {
+  name: string;
+  isGood: boolean;
+}
 
 /** What an agent observes while no updater runs. */
 export interface UpdateFacts {
@@ -24,10 +32,12 @@ export interface UpdateFacts {
   mayReboot: boolean;
   /** For how long the node has been active, at most since the updater has exited. */
   activeMs: number;
+  /** Undefined on a machine without slots. */
+  slot: BootedSlot | 'unknown' | undefined;
 }
 
 /** `start`: save the state, then start the updater. */
-export type UpdateAction = { save: SavedUpdate } | { start: SavedUpdate };
+export type UpdateAction = { save: SavedUpdate } | { start: SavedUpdate } | { markGood: string };
 
 /** Longer than it takes a fault, such as an engine that does not start, to reach the node's record. */
 export const steadyMs = 30_000;
@@ -63,20 +73,27 @@ export function withState({ waits_for: _cause, ...saved }: SavedUpdate, state: S
 
 /** Returns the agent's next action; undefined if it waits. */
 export function nextOfUpdate(saved: SavedUpdate | undefined, facts: UpdateFacts): UpdateAction | undefined {
-  const { activeMs, bootId, mayReboot, node } = facts;
-  const failure = isOpen(saved, bootId) ? failureOf(saved) : undefined;
+  const { activeMs, bootId, mayReboot, node, slot } = facts;
+  const failure = isOpen(saved, bootId) ? failureOf(saved, facts) : undefined;
   if (saved && failure !== undefined) return { save: withState(saved, 'failed', failure) };
   const inactive = whyInactive(node, bootId);
   const unsteady = activeMs < steadyMs ? `it must stay active for ${age(steadyMs)}` : undefined;
-  const step = orderedStep(saved, node, bootId);
+  const endsTrial = typeof slot === 'object' && !slot.isGood && inactive === undefined;
+  if (endsTrial && unsteady === undefined) return { markGood: slot.name };
+  // The updater refuses a slot that is not good yet.
+  const step = endsTrial ? undefined : orderedStep(saved, node, bootId);
   if (step) return mayReboot ? { start: step } : { save: withState(step, 'failed', forbidsReboot) };
   if (!isOpen(saved, bootId)) return undefined;
-  const cause = inactive ?? unsteady;
+  const cause = inactive ?? (slot === 'unknown' ? 'rauc status fails' : unsteady);
   if (cause !== undefined) return cause === saved.waits_for ? undefined : { save: { ...saved, waits_for: cause } };
-  return { save: withState(saved, 'done', `${saved.message}${saved.state === 'needs_reboot' ? '; rebooted' : ''}`) };
+  const rebooted = `; rebooted${typeof slot === 'object' ? ` into slot ${slot.name}` : ''}`;
+  return { save: withState(saved, 'done', `${saved.message}${saved.state === 'needs_reboot' ? rebooted : ''}`) };
 }
 
-function failureOf({ state }: SavedUpdate): string | undefined {
+function failureOf({ from_slot: from, message, state, waits_for: cause }: SavedUpdate, { slot }: UpdateFacts): string | undefined {
   if (state === 'checking' || state === 'installing') return 'its updater was interrupted';
-  return state === 'available' ? 'the machine rebooted before its update was installed' : undefined;
+  if (state === 'available') return 'the machine rebooted before its update was installed';
+  if (typeof slot !== 'object' || slot.name !== from) return undefined;
+  const why = cause === undefined ? 'the new image did not boot, or did not start the agent' : `the node did not become active: ${cause}`;
+  return `${message}, but the machine has fallen back to slot ${from}: ${why}`;
 }

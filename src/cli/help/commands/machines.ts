@@ -107,7 +107,7 @@ export const machineTexts: CommandTexts = {
   },
   'node update-os': {
     summary: 'update the operating system of machines, one after another',
-    text: 'Each machine runs the updater that its node-agent.toml names under [os_update]: apt. It is drained only if it has updates, and reboots only if they need that. The run stops at the first failure.',
+    text: 'Each machine runs the updater that its node-agent.toml names under [os_update]: apt or RAUC. It is drained only if it has updates, and reboots only if they need that. The run stops at the first failure.',
     args: { nodes: 'ids of the nodes' },
     examples: {
       'Update all machines': 'node update-os --all',

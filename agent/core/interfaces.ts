@@ -67,6 +67,8 @@ export interface OsUpdater {
   /** Starts the step that the saved state of the update names. That process replaces the state with its result. */
   start(): Promise<void>;
   isRunning(): Promise<boolean>;
+  /** Returns the newest installed kernel unless it runs. Absent if the updater installs no kernels beside each other. */
+  newerKernel?(): Promise<string | undefined>;
   /** Absent unless the machine has two slots. */
   slots?: { booted(): Promise<BootedSlot>; markGood(name: string): Promise<void> };
 }

@@ -69,7 +69,8 @@ export async function checkApt(options: AptOptions): Promise<StepResult> {
   await run('apt-get', ['update', '-oAPT::Update::Error-Mode=any'], options);
   const { keptBack, packages } = summaryOf(await run('apt-get', [...upgrade, '--simulate'], options));
   const due = Math.max(packages, (await unfinishedPackages()).length);
-  if (due > 0 || (await needsReboot())) return { state: 'available', message: count(due, 'package') };
+  if (due > 0 || (await needsReboot()))
+    return { state: 'available', message: due > 0 ? count(due, 'package') : 'the updates that wait for a reboot' };
   return { state: 'installed', message: `nothing to update${keptBack}` };
 }
 

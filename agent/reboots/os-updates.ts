@@ -99,12 +99,14 @@ export class OsUpdates implements Part {
       if (!isRunning || isBusy) this.#saved = saved;
       if (isRunning) return;
     }
+    const newerKernel = isOpen(this.#saved, bootId) ? await updater.newerKernel?.() : undefined;
     const activeMs = clock.monotonic() - (this.#activeSinceMs ?? clock.monotonic());
     const action = nextOfUpdate(this.#saved, {
       bootId,
       node: this.#node,
       mayReboot: policy.rules().reboot !== false,
       activeMs,
+      newerKernel,
       slot: this.#slot,
     });
     if (action) await this.#apply(action);

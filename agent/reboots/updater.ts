@@ -3,6 +3,7 @@
 // Guarantees: only the machine's own configuration decides what runs. The step writes its result before it exits.
 import { type AgentConfig, defaultConfigFile, pathsOf } from '#agent/config/config.ts';
 import type { OsUpdater } from '#agent/core/interfaces.ts';
+import { readOs } from '#agent/nodes/os.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { type SavedUpdate, withState } from '#plan/reboots/os-update.ts';
@@ -39,7 +40,8 @@ export function openOsUpdater({ file = defaultConfigFile, os_update: { updater }
     const properties = ['--description=PhotonCloud update of the operating system', '--service-type=exec'];
     await runProgram('systemd-run', ['--quiet', '--collect', `--unit=${unit}`, ...properties, ...command]);
   };
-  return updater && { name: updater, start, isRunning: isUpdaterRunning, ...(updater === 'rauc' && { slots: raucSlots }) };
+  const newerKernel = async (): Promise<string | undefined> => (await readOs()).newer_kernel;
+  return updater && { name: updater, start, isRunning: isUpdaterRunning, ...(updater === 'rauc' ? { slots: raucSlots } : { newerKernel }) };
 }
 
 /** Carries out the step that the saved state names, and replaces the state with the result. Throws if there is no such step. */

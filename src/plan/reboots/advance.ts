@@ -71,14 +71,22 @@ function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress,
   if (!act) return node;
   if ('order' in act) return reboot ? { ...node, reboot: { ...reboot, phase: act.order } } : node;
   if ('resume' in act) return reboot ? returned(node, reboot) : node;
-  if (isRebooting(node)) return node;
-  const intent = intentOf(node);
+  if (isRebooting(node) && 'drain' in act) return node;
+  const intent = intentOf(withoutReboot(node));
+  // An update that an earlier run has left unfinished still waits for its services.
+  const ready = node.reboot?.update !== undefined && step.update !== undefined ? node.reboot.ready : undefined;
   const begun = { intent, requested_at: now, ...(step.update !== undefined && { update: step.update }) };
-  if ('check' in act) return { ...node, reboot: { boot_id: act.check, phase: 'checking', ...begun } };
+  if ('check' in act)
+    return { ...withoutReboot(node), reboot: { boot_id: act.check, phase: 'checking', ...begun, ...(ready && { ready }) } };
   return {
     ...withIntent(node, 'draining'),
     ...(intent !== 'draining' && { leave_data: true }),
-    reboot: { boot_id: reboot?.phase === 'checking' ? reboot.boot_id : step.boot_id, phase: 'draining', ...begun, ready: act.drain },
+    reboot: {
+      boot_id: reboot?.phase === 'checking' ? reboot.boot_id : step.boot_id,
+      phase: 'draining',
+      ...begun,
+      ready: { ...act.drain, ...ready },
+    },
   };
 }
 

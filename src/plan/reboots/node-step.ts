@@ -65,7 +65,7 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
     if (bootId !== step.boot_id && step.update === undefined) return done;
   }
   if (other !== undefined) return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
-  if (update && reboot?.phase === 'checking') return whileChecking(tables, node, update);
+  if (update && reboot?.phase === 'checking') return whileChecking(tables, node, reboot, update);
   if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot') return whileUpdating(tables, node, update);
   if (reboot && isRebooting(node)) return whileDraining(tables, node, step, update && reboot.phase === 'draining' ? 'updating' : 'ordered');
   const refusal = rebootRefusal(tables, node, step.update !== undefined);
@@ -80,7 +80,8 @@ const checking = 'checking for updates';
 
 function updateOf({ os_update: report }: Node, id: string): Update {
   if (!report) return { state: 'failed', message: lacksUpdater };
-  return report.update === id ? report : {};
+  if (report.update === id) return report;
+  return report.state === 'checking' || report.state === 'installing' ? { waits_for: 'an earlier updater is still running' } : {};
 }
 
 function waitingFor(tables: ClusterTables, node: Node, text: string, { waits_for: cause }: Update): RebootProgress {
@@ -88,10 +89,10 @@ function waitingFor(tables: ClusterTables, node: Node, text: string, { waits_for
   return waiting(cause === undefined ? text : `${text}; ${cause}`);
 }
 
-function whileChecking(tables: ClusterTables, node: Node, update: Update): RebootProgress {
+function whileChecking(tables: ClusterTables, node: Node, reboot: Reboot, update: Update): RebootProgress {
   const { message = checking, state } = update;
   if (state === 'available') return drain(tables, node);
-  return state === 'done' ? { state, text: message } : waitingFor(tables, node, message, update);
+  return state === 'done' ? afterUpdate(tables, node, reboot, update) : waitingFor(tables, node, message, update);
 }
 
 function whileUpdating(tables: ClusterTables, node: Node, update: Update): RebootProgress {

@@ -86,10 +86,10 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
     const bootId = (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
-    const update = isUpdate && { update: (begun.includes(node) ? reboot?.update : undefined) ?? timestamp(nowMs) };
+    const continues = begun.includes(node) && !checksAgain(node);
+    const update = isUpdate && { update: (continues ? reboot?.update : undefined) ?? timestamp(nowMs) };
     const own = { node_id: id, boot_id: bootId, ...update };
-    if (begun.includes(node) && reboot?.phase !== 'draining' && reboot?.phase !== 'updating')
-      return { ...own, down: [], stops_store: false };
+    if (continues && reboot?.phase !== 'draining' && reboot?.phase !== 'updating') return { ...own, down: [], stops_store: false };
     const here = left.get(id) ?? [];
     const staying = [...here.filter((one) => !canMove(context, node, one)), ...(isRebooting(node) ? stayingInstancesOf(tables, here) : [])];
     const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
@@ -97,6 +97,12 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     return step;
   });
   return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
+}
+
+/** Checks whether a node has installed the update of a run that has stopped. The operator may have published a fix since. */
+function checksAgain({ os_update: report, reboot }: Node): boolean {
+  if (reboot?.update === undefined || report?.state === 'failed') return false;
+  return reboot.phase === 'returned' || (reboot.phase === 'updating' && (report?.state === 'installed' || report?.state === 'done'));
 }
 
 function howBegun(node: Node, isUpdate: boolean): string {
@@ -115,7 +121,8 @@ export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_
   const other = [...open, ...rebooting].find((one) => !isSameKind(one) || !named.some(({ node_id: id }) => id === one.node_id));
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';
-  const cancel = open.length > 0 ? 'photoncloud-ctl node reboot --cancel' : `photoncloud-ctl node uncordon ${other.node_id}`;
+  const cancelRun = other.update === undefined ? 'photoncloud-ctl node reboot --cancel' : 'photoncloud-ctl node update-os --cancel';
+  const cancel = open.length > 0 ? cancelRun : `photoncloud-ctl node uncordon ${other.node_id}`;
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
     next: `${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
   });

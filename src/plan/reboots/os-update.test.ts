@@ -10,7 +10,7 @@ const unfit: Node = {
   ...active,
   conditions: [{ type: 'engine_unreachable', reason: 'engine_unreachable', message: 'no Docker', since: update }],
 };
-const facts: UpdateFacts = { bootId: 'boot', node: active, mayReboot: true, activeMs: steadyMs, slot: undefined };
+const facts: UpdateFacts = { bootId: 'boot', node: active, mayReboot: true, activeMs: steadyMs, newerKernel: undefined, slot: undefined };
 
 const saved = (state: SavedUpdate['state'], more: Partial<SavedUpdate> = {}): SavedUpdate => ({
   update,
@@ -54,6 +54,7 @@ test('an update is done only after its reboot, and after the node has stayed act
   assert.equal(next(saved('installed'), { node: unfit }), 'installed: no Docker');
   assert.equal(next(saved('needs_reboot')), 'wait');
   assert.equal(next(saved('needs_reboot'), { bootId: 'next' }), 'done: installed; rebooted');
+  assert.match(next(saved('needs_reboot'), { bootId: 'next', newerKernel: '7.0' }), /^failed: .*kernel 7.0 does not run/);
 });
 
 test('a new slot is marked as good only once a controller has seen the node, and it has stayed without a fault', () => {

@@ -32,6 +32,8 @@ export interface UpdateFacts {
   mayReboot: boolean;
   /** For how long the node has been active, at most since the updater has exited. */
   activeMs: number;
+  /** A kernel that apt has installed, and that is newer than the running one. */
+  newerKernel: string | undefined;
   /** Undefined on a machine without slots. */
   slot: BootedSlot | 'unknown' | undefined;
 }
@@ -90,9 +92,13 @@ export function nextOfUpdate(saved: SavedUpdate | undefined, facts: UpdateFacts)
   return { save: withState(saved, 'done', `${saved.message}${saved.state === 'needs_reboot' ? rebooted : ''}`) };
 }
 
-function failureOf({ from_slot: from, message, state, waits_for: cause }: SavedUpdate, { slot }: UpdateFacts): string | undefined {
+function failureOf(
+  { from_slot: from, message, state, waits_for: cause }: SavedUpdate,
+  { newerKernel, slot }: UpdateFacts,
+): string | undefined {
   if (state === 'checking' || state === 'installing') return 'its updater was interrupted';
   if (state === 'available') return 'the machine rebooted before its update was installed';
+  if (state === 'needs_reboot' && newerKernel !== undefined) return `${message} and rebooted, but kernel ${newerKernel} does not run`;
   if (typeof slot !== 'object' || slot.name !== from) return undefined;
   const why = cause === undefined ? 'the new image did not boot, or did not start the agent' : `the node did not become active: ${cause}`;
   return `${message}, but the machine has fallen back to slot ${from}: ${why}`;

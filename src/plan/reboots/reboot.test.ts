@@ -320,3 +320,22 @@ test('a node without an updater is refused by name and skipped by --all, unless 
   assert.throws(() => plan(cluster, 'ab', { isUpdate: true }), /names no updater/);
   assert.deepEqual(plan(cluster, 'ab', all).notes, ['b is skipped: its node-agent.toml names no updater']);
 });
+
+test('after a run has stopped at an installed update, the next run checks that node for a fix, and still waits for its services', () => {
+  for (const state of ['installed', 'done'] as const) {
+    const cluster = clusterOf();
+    const run = startUpdate(cluster, 'ab');
+    report(cluster, 'a', 'available');
+    confirmQuorum(cluster);
+    cluster.becomesReady = ({ service }) => service !== 'db';
+    cluster.put('instance', { ...(cluster.instances('db')[0] ?? assert.fail()), state: 'unhealthy' });
+    report(cluster, 'a', state);
+    cluster.pass(600);
+    cluster.settle();
+    assert.equal(run().outcome, 'timed_out');
+    startUpdate(cluster, 'ab');
+    assert.deepEqual([phases(cluster), cluster.node('a')?.intent], ['checking -', undefined]);
+    report(cluster, 'a', 'done');
+    assert.match(run().message ?? '', /waiting for db/);
+  }
+});

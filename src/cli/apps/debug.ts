@@ -23,7 +23,6 @@ export interface Streams {
 export function addDebugCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   program
     .command('debug <instance> [command...]')
-    .showHelpAfterError('(if COMMAND has options, write -- before it: photoncloud-ctl debug INSTANCE -- ls -l)')
     .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
     .runOnService(async (context, subject, command, { image }) => {
       const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };

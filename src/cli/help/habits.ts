@@ -228,6 +228,7 @@ const optionHints: Readonly<Record<string, string>> = {
 export function optionHint(command: Command, words: string, error: string): string {
   const flag = /^error: unknown option '([^'=]+)/.exec(error)?.[1];
   if (flag === undefined || command.commands.length > 0) return '';
+  if (words === 'debug') return `If COMMAND has options, write -- before it: ${programName} debug INSTANCE -- ls -l\n`;
   if (['-y', '--yes'].includes(flag)) {
     const grants = command.options.some(({ long }) => long === '--allow-host-access');
     return grants

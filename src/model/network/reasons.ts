@@ -211,7 +211,7 @@ export const networkReasons = {
   app_exposed: row(
     { callers: 'texts' },
     ({ callers }) => `${callers.join(' and ')} reached a container past its sidecar`,
-    'check that the agent runs as root, and that no other program removes its table from the firewall',
+    'check that the agent runs as root, and that no other program removes its table from nftables',
     'critical',
   ),
   app_unreachable: row(

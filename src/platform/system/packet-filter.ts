@@ -44,7 +44,7 @@ async function run(name: 'nft' | 'ip' | 'unshare', args: readonly string[], inpu
 
 function failure(tool: string, text: string): PhotonError {
   if (/not permitted/.test(text))
-    return new PhotonError('filter_failed', 'this user may not use the firewall', { next: 'Run the program as root' });
+    return new PhotonError('filter_failed', 'this user may not use nftables', { next: 'Run the program as root' });
   // The first line has the cause, the others quote the rules.
   return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, { next: nextStep('isolation_off') });
 }
@@ -168,7 +168,7 @@ export function watchTable(clock: Clock, table: string, onRemoval: () => void): 
   };
   const follow = async (): Promise<void> => {
     for (let ended: Backoff | undefined; ; ) {
-      // Ends at once if this user may not use the firewall. Version 1.1 does not know the selector `destroy`.
+      // Ends at once if this user may not use nftables. Version 1.1 does not know the selector `destroy`.
       await followTool('nft', ['monitor', 'tables'], signal, report);
       ended = afterFailure(crashBackoff, ended, clock.monotonic(), systemRandom.next());
       await clock.sleep(ended.retryAt - clock.monotonic(), signal);

@@ -435,7 +435,7 @@ describe('doctor', () => {
       [
         'rules that another program removed',
         machine({ isolation: { value: 'missing' } }),
-        ['packet_filter', 'warn', /the machine's users.*not in the firewall/, /nftables/],
+        ['packet_filter', 'warn', /the machine's users.*not in nftables/, /nftables/],
       ],
       [
         'the runc of Debian 12',

@@ -173,7 +173,7 @@ export interface MachineFacts {
   migrates: Known<boolean | undefined>;
   /** Undefined if the agent does not use it. */
   dockerd: Known<DockerdFacts | undefined>;
-  /** Whether the agent's rules are in the firewall; `off`: by its configuration. Undefined if it runs no sidecars. */
+  /** Whether the agent's rules are in nftables; `off`: by its configuration. Undefined if it runs no sidecars. */
   isolation: Known<'on' | 'missing' | 'off' | undefined>;
   /** Absent if the agent runs no containers behind its firewall. */
   trial?: Known<Trial>;

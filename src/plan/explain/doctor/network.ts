@@ -25,7 +25,7 @@ export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<re
   const rules = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);
   const cause = packets?.hasBridge === false ? troubleOf(reasonOf('bridge_unknown')) : rules;
   return [
-    ...checkFindings('packet_filter', [rules], isKnown(isolation) && !isolation.value ? 0 : 1, "the agent's rules are in the firewall"),
+    ...checkFindings('packet_filter', [rules], isKnown(isolation) && !isolation.value ? 0 : 1, "the agent's rules are in nftables"),
     ...checkFindings('containers', untried, 0, ''),
     ...checkFindings(
       'isolation',
@@ -48,7 +48,7 @@ export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<re
 
 function rulesTrouble(isolation: MachineFacts['isolation']): Trouble | undefined {
   if (!isKnown(isolation)) return notChecked(isolation);
-  const problems = { missing: 'its rules are not in the firewall', off: 'mesh.packet_filter is false' };
+  const problems = { missing: 'its rules are not in nftables', off: 'mesh.packet_filter is false' };
   const { value: state = 'on' } = isolation;
   return state === 'on' ? undefined : troubleOf(reasonOf('isolation_off', { problem: problems[state] }));
 }

@@ -5,7 +5,7 @@ import { parseJsonObject } from '#model/core/json.ts';
 /** The newest format that this version understands. */
 export const formatVersion = 3;
 
-/** Earlier formats were never published. */
+/** There is no migration from earlier formats. */
 const firstFormat = 3;
 
 /** Returns the oldest format that a program supports: that before its own, so that a cluster can be upgraded machine by machine. */

@@ -52,7 +52,7 @@ test('a release must have the format of the cluster, or the next one', () => {
   assert.throws(() => planRollback(cluster(next, old), 4), /has format 3, but the cluster has format 4/);
 });
 
-test('no release upgrades a cluster of a format that was never published', () => {
+test('no release upgrades a cluster of a format without a migration', () => {
   assert.throws(() => planUpgrade(cluster(release('0.7.0', 2)), [old], 2), { next: /no migration from that format/ });
 });
 

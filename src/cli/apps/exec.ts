@@ -1,7 +1,7 @@
 // exec SERVICE COMMAND…: runs a command in the container of an app, as `docker compose exec` does.
 import { Readable } from 'node:stream';
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { positiveNumber } from '#cli/core/command.ts';
+import { flagsIn, positiveNumber } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { attach, type Streams, terminalOf } from './debug.ts';
 
@@ -47,12 +47,7 @@ export function separateCommand(program: Command, args: readonly string[]): read
     const word = args[at] ?? '';
     if (word.startsWith('-')) {
       // Of `-Te`, only the last letter can take the next word.
-      const flags = word.startsWith('--')
-        ? [word]
-        : word
-            .slice(1)
-            .split('')
-            .map((letter) => `-${letter}`);
+      const flags = flagsIn(word);
       const valued = flags.findIndex((flag) => options.some(({ long, required, short }) => required && [long, short].includes(flag)));
       if (valued === flags.length - 1) at++;
     } else if (operands++ === 0) {

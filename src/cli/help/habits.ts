@@ -3,6 +3,7 @@
 // only names our command, whose meaning may differ.
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
+import { flagsIn } from '#cli/core/command.ts';
 import { programName } from './texts.ts';
 
 /** `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to name instead. */
@@ -132,12 +133,7 @@ function leadingWords(program: Command, args: readonly string[]): number[] {
     const known = [...program.options, ...command.options];
     const [name = '', value] = word.split('=');
     // In `-it`, each letter is an option. In `-n5`, the rest is the value.
-    const flags = name.startsWith('--')
-      ? [name]
-      : name
-          .slice(1)
-          .split('')
-          .map((letter) => `-${letter}`);
+    const flags = flagsIn(name);
     const options = flags.map((flag) => known.find(({ long, short }) => [long, short].includes(flag)));
     if (!options[0]) break;
     const valued = options.findIndex((option) => option?.required || (option?.optional && !args[at + 1]?.startsWith('-')));

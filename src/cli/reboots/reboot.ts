@@ -36,31 +36,33 @@ type Verb = keyof typeof verbs;
 
 const ofNewRun = ['all', 'ifRequired', 'dryRun', 'wait'];
 
-export function addRebootCommand(parent: Command): void {
-  parent
-    .command('reboot')
-    .argument('[nodes...]')
-    .option('--all', 'all nodes', false)
-    .option('--if-required', 'only those with a pending reboot', false)
-    .option('--dry-run', 'show the order and what is down meanwhile, and change nothing', false)
+function addRunCommand(parent: Command, verb: Verb, own: { all: string; dryRun: string; wait: string; options?: Option[] }): void {
+  const command = parent.command(verb).argument('[nodes...]').option('--all', own.all, false);
+  for (const option of own.options ?? []) command.addOption(option);
+  command
+    .option('--dry-run', own.dryRun, false)
     .addOption(yesFlag('accept the downtime of services without asking'))
-    .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', '30m'))
+    .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', own.wait))
     .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
     .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
-    .run((context, names, flags) => run(context, 'reboot', names, flags));
+    .run((context, names, flags) => run(context, verb, names, flags));
+}
+
+export function addRebootCommand(parent: Command): void {
+  addRunCommand(parent, 'reboot', {
+    all: 'all nodes',
+    dryRun: 'show the order and what is down meanwhile, and change nothing',
+    wait: '30m',
+    options: [new Option('--if-required', 'only those with a pending reboot').default(false)],
+  });
 }
 
 export function addUpdateOsCommand(parent: Command): void {
-  parent
-    .command('update-os')
-    .argument('[nodes...]')
-    .option('--all', 'all nodes that name an updater', false)
-    .option('--dry-run', 'show the order and what is down during a reboot, and change nothing', false)
-    .addOption(yesFlag('accept the downtime of services without asking'))
-    .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', '1h'))
-    .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
-    .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
-    .run((context, names, flags) => run(context, 'update-os', names, flags));
+  addRunCommand(parent, 'update-os', {
+    all: 'all nodes that name an updater',
+    dryRun: 'show the order and what is down during a reboot, and change nothing',
+    wait: '1h',
+  });
 }
 
 function run(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {

@@ -119,7 +119,7 @@ test('roles and labels that an existing node would not get are refused, and noth
     ['approve', 'm1'],
   ]) {
     const run = (...flags: string[]) => ctl(context, 'node', ...command, '--node', 'old', ...flags);
-    await assert.rejects(run('--roles', 'ingress'), refused('invalid_argument', /with the roles: edge.*edit node old/s));
+    await assert.rejects(run('--roles', 'ingress'), refused('invalid_argument', /with the roles: edge.*install Caddy.*edit node old/s));
     await assert.rejects(run('--labels', 'zone=b,disk=ssd'), refused('invalid_argument', /node label old zone=b$/));
   }
   assert.deepEqual(await acts(context), []);

@@ -143,7 +143,10 @@ async function readCaddyUnit(): Promise<MachineFacts['caddyUnit']> {
   const file = '/etc/caddy/Caddyfile';
   const digest = createHash('md5').update((await diskFiles.read(file)) ?? '');
   const packaged = await tryTool('dpkg-query', '--show', '--showformat=${Conffiles}', 'caddy');
-  return { isUnused: packaged?.includes(`${file} ${digest.digest('hex')}`) === true };
+  // A drop-in may give it another file, or `--resume`.
+  const command = await tryTool('systemctl', 'show', '--property=ExecStart', '--value', 'caddy');
+  const readsFile = command?.includes(`caddy run --environ --config ${file} ;`) === true;
+  return { isUnused: readsFile && packaged?.includes(`${file} ${digest.digest('hex')}`) === true };
 }
 
 export async function readFirewall(): Promise<MachineFacts['firewall']> {

@@ -63,7 +63,7 @@ export const ingressReasons = {
     { host: 'text', path: 'text' },
     ({ host, path }) => `no node serves ${host}${path}`,
     ({ edit }) =>
-      `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
+      `start a node with Caddy and the role ingress, or add the role to one: ${edit}. See docs/guides/add-machines.md#make-a-node-an-ingress-node. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
   ),
   dashboard_unserved: row(
     { host: 'text' },

@@ -14,7 +14,7 @@ export interface MachineFacts {
   podman?: { version: string; hasNetavark: boolean; isListening: boolean };
   /** Absent if Caddy is not installed. */
   caddyVersion?: string;
-  /** The unit of Caddy's package, if it is enabled or runs. `isUnused`: its Caddyfile is still that of the package. */
+  /** The unit of Caddy's package, if it is enabled or runs. `isUnused`: its command and its Caddyfile are still those of the package. */
   caddyUnit?: { isUnused: boolean };
   /** TCP listeners. `owner`: the unit of the process, or else its name. */
   listeners: readonly { port: number; owner: string }[];

@@ -48,8 +48,11 @@ export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingr
 /** Throws `invalid_argument` if the flags for a new node differ from its record, which a join keeps. */
 export function refuseNodeFlags({ labels = {}, roles }: { labels?: Labels | undefined; roles?: string[] | undefined }, node: Node): void {
   const exists = `node/${node.node_id} exists`;
-  if (roles && listed(roles) !== listed(node.roles))
-    throw refusal(`--roles ${roles.join()}`, `${exists}, with the roles: ${listed(node.roles) || 'none'}`, changeRoles(node.node_id));
+  if (roles && listed(roles) !== listed(node.roles)) {
+    const needsCaddy = roles.includes('ingress') && !node.roles?.includes('ingress');
+    const change = `${needsCaddy ? 'install Caddy there (docs/guides/add-machines.md#make-a-node-an-ingress-node), and ' : ''}${changeRoles(node.node_id)}`;
+    throw refusal(`--roles ${roles.join()}`, `${exists}, with the roles: ${listed(node.roles) || 'none'}`, change);
+  }
   const other = Object.entries(labels).flatMap(([name, value]) => (node.labels?.[name] === value ? [] : [`${name}=${value}`]));
   if (other.length > 0)
     throw refusal(

@@ -115,13 +115,18 @@ test('an ingress node needs port 443 too', () => {
   assert.equal(plan({ listeners }, {}, { isIngress: false }).text, '');
 });
 
-test("Caddy's unit is disabled only if it serves its package's example on an ingress node", () => {
+test("Caddy's unit is disabled only if it serves its package's example, and the agent does not use it", () => {
   const listeners = [{ port: 80, owner: 'caddy.service' }];
   assert.ok(plan({ listeners, caddyUnit: { isUnused: true } }).find('disable_caddy_unit'));
   const used = plan({ caddyUnit: { isUnused: false } });
   assert.match(used.text, /^fail: port 80 is in use by caddy\.service/);
-  const other = plan({ listeners, caddyUnit: { isUnused: true } }, {}, { isIngress: false });
-  assert.deepEqual([used.find('disable_caddy_unit'), other.find('disable_caddy_unit'), other.text], [undefined, undefined, '']);
+  assert.equal(used.find('disable_caddy_unit'), undefined);
+  const withoutRoutes = (isUnused: boolean, facts: Partial<MachineFacts> = {}) => {
+    const { find, text } = plan({ listeners, caddyUnit: { isUnused }, ...facts }, {}, { isIngress: false });
+    return text || find('disable_caddy_unit') !== undefined;
+  };
+  const node = { networkPool: '10.210.0.0/16', servesRoutes: false, caddyMode: 'external' };
+  assert.deepEqual([withoutRoutes(true), withoutRoutes(false), withoutRoutes(true, { node })], [true, false, false]);
 });
 
 test('live restore joins the settings of Docker, unless the owner or a swarm excludes it', () => {

@@ -63,11 +63,13 @@ export function planMachine(facts: MachineFacts, role: MachineRole): Planned<Mac
   return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
 }
 
+const managesCaddy = ({ node }: MachineFacts): boolean => (node?.caddyMode ?? 'managed') === 'managed';
+
 /** Checks a node that gets the role ingress. `missing`: the packages to install first, if that is possible. */
 export function planIngressNode(facts: MachineFacts, canInstall: boolean): Planned<MachineChange> & { missing: string[] } {
   const { firewall, missingTools, node } = facts;
   const role = { programs: [], isIngress: true };
-  const isManaged = node?.caddyMode === undefined || node.caddyMode === 'managed';
+  const isManaged = managesCaddy(facts);
   const missing = isManaged && canInstall && missingTools.includes('caddy') ? ['caddy'] : [];
   const later = { ...facts, missingTools: missingTools.filter((tool) => !missing.includes(tool)) };
   const { changes, troubles }: Planned<MachineChange> = isManaged ? planPorts(later, role) : { changes: [], troubles: [] };
@@ -149,7 +151,8 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
       return [failure(`port ${port} is in use by ${owner}, and ${program} needs it`, `stop ${owner}, or use another machine`)];
     }),
   );
-  if (!isIngress) return { troubles, changes: [] };
+  // apt starts the unit with the package that ours recommends. At a boot, it could take port 80 from another proxy.
+  if (!isIngress) return { troubles, changes: caddyUnit?.isUnused && managesCaddy(facts) ? [{ change: 'disable_caddy_unit' }] : [] };
   const owners = routePorts.map((port) => ownerOf(port) ?? (port === installPorts.routes ? caddyUnit && 'caddy.service' : undefined));
   const isFreed = caddyUnit?.isUnused === true && owners[0] === 'caddy.service';
   const at = owners.findIndex((owner) => owner !== undefined && !(isFreed && owner === 'caddy.service'));
@@ -261,7 +264,7 @@ export function describeMachineChange(change: MachineChange): string {
     case 'link_release':
       return `copy the programs to ${installPaths.root}`;
     case 'disable_caddy_unit':
-      return "disable caddy.service, which serves only its package's example: the agent runs its own Caddy";
+      return "disable caddy.service, which serves only its package's example: an ingress node runs its own Caddy";
     case 'start_docker':
       return 'start Docker';
     case 'start_podman':

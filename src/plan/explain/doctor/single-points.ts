@@ -113,7 +113,7 @@ function ingressPoints(tables: ClusterTables, services: readonly Service[], cert
   const broken = nodes.find(({ node_id: id }) => !serving.includes(id));
   const advice = broken
     ? `photoncloud-ctl why node/${broken.node_id}`
-    : 'give more nodes the role ingress: docs/guides/control-plane.md#serve-routes-on-every-member';
+    : 'give more nodes the role ingress: docs/guides/add-machines.md#make-a-node-an-ingress-node';
   const point = (ids: readonly string[], what: string): SinglePoint[] =>
     isSpread(tables, ids) ? [] : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, advice }];
   const host = tables.meta?.record.dashboard_host;

@@ -84,9 +84,14 @@ export const backupReasons = {
     (slot) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
   ),
   data_backup_overdue: overdue('backup', 'photoncloud-ctl backup run'),
-  data_backup_failed: failed(
-    'back up',
-    (slot) => `fix that; with a schedule the controller retries, or run photoncloud-ctl backup run ${slot}`,
+  /** `due`: the next scheduled backup, if no retry comes before it. */
+  data_backup_failed: row(
+    { slot: 'text', problem: 'text', due: 'text?' },
+    ({ problem, slot }) => `could not back up ${slot}: ${problem}`,
+    (_, { due, slot }) =>
+      due === undefined
+        ? `fix that; with a schedule the controller retries, or run photoncloud-ctl backup run ${slot}`
+        : `fix that, then run photoncloud-ctl backup run ${slot}. The backup stops the app, so the controller does not retry it before it is due at ${due}`,
   ),
   data_backup_warning: row(
     { slot: 'text', problem: 'text' },

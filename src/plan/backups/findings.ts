@@ -1,7 +1,7 @@
 // Reports on backups for users: their ages, their problems, and their events. Pure.
 import type { Backup, BackupContent } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
-import { explain } from '#model/explain/reasons.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -37,8 +37,11 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
   };
 }
 
-function failureCodeOf({ verify }: Backup, task: 'backup' | 'verify') {
-  return task === 'verify' && verify?.inconclusive ? 'data_verify_inconclusive' : (`data_${task}_failed` as const);
+function explainFailure(record: Backup, task: 'backup' | 'verify', problem: string): Explained {
+  const { backup, due_at: due = '', stops, verify } = record;
+  const details = { slot: `${record.service}/${record.slot}`, problem };
+  if (task === 'verify') return explain(verify?.inconclusive ? 'data_verify_inconclusive' : 'data_verify_failed', details);
+  return explain('data_backup_failed', { ...details, ...(stops && due > (backup?.ended_at ?? '') && { due }) });
 }
 
 /** Returns a warning about those of the backups that a target lacks which the controller has recorded, and was not about to delete. */
@@ -60,7 +63,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     const due = task === 'backup' ? record.due_at : record.verify_due_at;
     const { ended_at: since, problem } = record[task] ?? {};
     if (due === undefined) return [];
-    if (problem !== undefined) return [{ ...explain(failureCodeOf(record, task), { slot, problem }), since }];
+    if (problem !== undefined) return [{ ...explainFailure(record, task, problem), since }];
     if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
@@ -81,6 +84,6 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   const explained =
     problem === undefined
       ? explain(task === 'backup' ? 'data_backed_up' : checked, { slot, snapshot })
-      : explain(failureCodeOf(after, task), { slot, problem });
+      : explainFailure(after, task, problem);
   return [{ kind: 'service', id: after.service, ...explained }];
 }

@@ -5,11 +5,13 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { backupFindings } from '#plan/backups/findings.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { isSameApp } from './dumps.ts';
@@ -297,6 +299,26 @@ test('a requested backup that fails is retried before the next scheduled one', (
   cluster.run(60);
   cluster.finish();
   assert.deepEqual([cluster.problems(), cluster.record().snapshots.length], [[], 2]);
+});
+
+test('a backup that stops the app is retried only once it is due, and its problem names that time', () => {
+  const cluster = new Cluster({ backup: { schedule: String(24 * hourS), stop: true } });
+  const advice = (): string =>
+    backupFindings(cluster.record(), cluster.nowMs)
+      .map(({ details, reason }) => adviceOn(reason, {}, details))
+      .join();
+  while (cluster.tasks().length > 0) cluster.report();
+  cluster.request('a');
+  cluster.report({ state: 'failed', problem: 'no bucket' });
+  cluster.run(23 * hourS);
+  assert.deepEqual([cluster.tasks(), cluster.problems()], [[], ['data_backup_failed']]);
+  assert.match(advice(), new RegExp(`does not retry it before it is due at ${cluster.record().due_at}$`));
+  cluster.run(hourS);
+  assert.deepEqual(cluster.tasks(), ['backup:prepare']);
+  cluster.report({ state: 'failed', problem: 'no bucket' });
+  assert.match(advice(), /the controller retries/);
+  cluster.run(120);
+  assert.deepEqual(cluster.tasks(), ['backup:prepare']);
 });
 
 test('a backup that fails a later verification no longer counts as verified', () => {

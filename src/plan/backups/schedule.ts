@@ -91,7 +91,7 @@ function laneOf({ node_id: node, stack = '' }: Backup): string {
   return `${node} ${stack}`;
 }
 
-function withoutPlans({ due_at: _due, obstacle: _obstacle, verify_due_at: _verify, ...record }: Backup): Backup {
+function withoutPlans({ due_at: _due, obstacle: _obstacle, stops: _stops, verify_due_at: _verify, ...record }: Backup): Backup {
   return record;
 }
 
@@ -142,6 +142,7 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   // Another stack may have had a service of this name.
   const kept = before && before.stack === service.stack ? withoutPlans(before) : first;
   const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(tables, { service, volume }) };
+  if (settings.stops) record.stops = true;
   // The backups may have stayed on the previous node.
   if (record.saved_sources && before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory')
     record.saved_sources = [];
@@ -195,7 +196,8 @@ export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   if (dueMs === undefined || failures === undefined) return dueMs;
   const retryMs = (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures);
   // A backup that a user has requested is retried too, or its problem would stay until the next scheduled one.
-  return task === 'backup' ? retryMs : Math.max(dueMs, retryMs);
+  // But only the schedule and a user choose when an app stops.
+  return task === 'backup' && !record.stops ? retryMs : Math.max(dueMs, retryMs);
 }
 
 interface Start extends Approach {

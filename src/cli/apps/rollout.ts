@@ -50,7 +50,7 @@ export function addRolloutCommands(program: Command): void {
     .addOption(waitFlag())
     .runOnService((context, service, { scope, toRevision, wait, ...flags }) => undo(context, { service, scope, toRevision }, flags, wait));
   command('restart')
-    .option('--keep-image', 'for a service of a stack, keep the deployed image even if its tag has moved', false)
+    .option('--keep-image', 'keep the image that the service has, even if its tag has moved', false)
     .addOption(waitFlag())
     .runOnService(async (context, service, { keepImage, wait }) => {
       const changed = await context.ops.restartService({ service, keepsPin: keepImage });

@@ -154,6 +154,38 @@ test('restart, as with Docker, keeps the image of an app and of a database', asy
   assert.deepEqual(running('web', 'db'), ['1', '1']);
 });
 
+test('restart keeps the image of a service without a pin or a stack, until its manifest changes', async () => {
+  const { registry, run, running } = await shop('web: { image: web }');
+  const apply = (replicas: number, env = {}): Promise<string> => {
+    const file = join(directory, 'services.yaml');
+    const of = (name: string, more = {}) => JSON.stringify({ kind: 'Service', name, replicas, run: { image: 'app', env, ...more } });
+    writeFileSync(file, `${of('shop-own')}\n---\n${of('shop-granted', { pid: 'host' })}`);
+    return run('apply', '-f', file, '--allow-host-access');
+  };
+  const names = ['web', 'own', 'granted'];
+  await apply(1);
+  await run('rollout', 'restart', 'shop-web');
+  registry.tag = 2;
+  for (const name of names) await run('restart', `shop-${name}`);
+  assert.deepEqual(running(...names), ['1', '1', '1']);
+  await apply(2);
+  assert.deepEqual(running(...names), ['1', '1', '1']);
+  await apply(2, { A: 'b' });
+  assert.deepEqual(running(...names), ['1', '2', '2']);
+});
+
+test('rollout restart refuses a database whose tag names no version', async () => {
+  const { context, reconcile, registry, run, running } = await shop('db: { image: postgres }, small: { image: "postgres:alpine3.22" }');
+  registry.tag = 2;
+  for (const name of ['shop-db', 'shop-small']) {
+    const next = new RegExp(`${name} --keep-image.*stack pull shop ${name}`);
+    await assert.rejects(ctl(context, 'rollout', 'restart', name), { code: 'invalid_argument', message: /names no version/, next });
+    await reconcile();
+    await run('rollout', 'restart', name, '--keep-image');
+  }
+  assert.deepEqual(running('db', 'small'), ['1', '1']);
+});
+
 test('rollout restart and another tag leave the pin; a deployment then changes nothing, or keeps the new image', async () => {
   const { context, deploy, reconcile, registry, run, running } = await shop(mixed());
   registry.tag = 2;

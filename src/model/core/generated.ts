@@ -1149,7 +1149,7 @@ export interface Run {
    */
   image?: string;
   /**
-   * The `image` with `@` and the digest that runs. `stack deploy` and `stack pull` write it, and `rollout restart` removes it. It is ignored if it names another image.
+   * The `image` with `@` and the digest that runs. `stack deploy`, `stack pull` and `rollout restart --keep-image` write it, and a plain `rollout restart` removes it. It is ignored if it names another image.
    */
   pinned_image?: string;
   /**
@@ -2234,6 +2234,10 @@ export interface Backup {
    * When the next backup is due; absent without a schedule.
    */
   due_at?: string;
+  /**
+   * A backup stops the app, so a failed one is not retried before `due_at`.
+   */
+  stops?: boolean;
   /**
    * When the next verification is due.
    */
@@ -5468,7 +5472,7 @@ export interface Run1 {
    */
   image?: string;
   /**
-   * The `image` with `@` and the digest that runs. `stack deploy` and `stack pull` write it, and `rollout restart` removes it. It is ignored if it names another image.
+   * The `image` with `@` and the digest that runs. `stack deploy`, `stack pull` and `rollout restart --keep-image` write it, and a plain `rollout restart` removes it. It is ignored if it names another image.
    */
   pinned_image?: string;
   /**

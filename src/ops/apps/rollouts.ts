@@ -9,7 +9,7 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isPromoted, nextOrder, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
-import { withKeptImage, withPin } from '#plan/databases/kept-image.ts';
+import { hasUnversionedTag, withKeptImage, withPin } from '#plan/databases/kept-image.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
@@ -109,10 +109,23 @@ export function pausedError(name: string): PhotonError {
   });
 }
 
+function unversionedError({ name, run, stack }: Service): PhotonError {
+  const update = stack === undefined ? 'name a version in its tag' : `photoncloud-ctl stack pull ${stack} ${name}`;
+  return new PhotonError(
+    'invalid_argument',
+    `the image ${run?.image} names no version: a restart may start another major version on its data`,
+    {
+      where: `service/${name}`,
+      next: `To restart it with the same image: photoncloud-ctl rollout restart ${name} --keep-image. To update it: ${update}`,
+    },
+  );
+}
+
 /**
  * Replaces every instance with a new one of the same spec, in a rollout. It runs what its tag names now, unless `keepsPin`. Only an
  * operator's restart lets a granted service follow its tag.
- * Throws `GrantNeeded`, and `conflict` if the rollout is paused or during a mass loss.
+ * Throws `GrantNeeded`, `conflict` if the rollout is paused or during a mass loss, and `invalid_argument` if a database would follow a
+ * tag without a version.
  * @role deployer for stacks, changes
  */
 export async function restartService(
@@ -132,6 +145,7 @@ export async function restartService(
     name,
     (service) => {
       if (updateSettingsOf(service).paused) throw pausedError(name);
+      if (!isHeld && !keepsPin && hasUnversionedTag(service)) throw unversionedError(service);
       raised ??= (service.restart ?? 0) + 1;
       const next = isHeld ? service : keepsPin ? withKeptImage(service, revisions) : withPin(service, undefined);
       return { ...next, restart: Math.max(raised, service.restart ?? 0) };

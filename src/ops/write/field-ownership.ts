@@ -1,5 +1,7 @@
 // Defines the owner of each field in records with several writers. ctl changes only the operator's fields.
 // Guarantees: desiredRecord never deletes or changes a field of a controller or agent, nor a field that this version does not know.
+import { revisionOf } from '#model/apps/revision.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -183,7 +185,17 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
     }
   }
   if (kind === 'policy') stamp(desired, current as Fields | undefined, facts.nowMs);
-  return { record: completed(kind, desired, facts.nowMs) as unknown as AnyRecord, notes };
+  const record = completed(kind, desired, facts.nowMs) as unknown as AnyRecord;
+  return { record: kind === 'service' && current ? withPinOfRestart(record as Service, current as Service) : record, notes };
+}
+
+/** Keeps the pin of `rollout restart --keep-image` until a document replaces the instances anyway. A deployment decides that for a stack. */
+function withPinOfRestart(desired: Service, current: Service): Service {
+  const pin = current.run?.pinned_image;
+  // An invalid record may lack its ports.
+  if (pin === undefined || !current.ports || !desired.run || desired.stack !== undefined) return desired;
+  const pinned = { ...desired, run: { pinned_image: pin, ...desired.run } };
+  return revisionOf(pinned) === revisionOf(current) ? pinned : desired;
 }
 
 function whyIgnored(owner: ReturnType<typeof ownerOf>): string {

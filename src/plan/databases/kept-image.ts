@@ -3,7 +3,7 @@ import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import { isTagged, referenceOf, registryHostOf } from '#plan/images/reference.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
-import { holdsDatabase } from '#plan/volumes/database-detection.ts';
+import { runsDatabase } from '#plan/volumes/database-detection.ts';
 import { isOfDatabase } from './records.ts';
 
 /** Returns the tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
@@ -28,9 +28,14 @@ export function requestedRecordOf(service: Service, revisions: readonly ServiceR
   return revisions.find(({ revision }) => revision === requested);
 }
 
-/** Returns the service for a restart that changes no image. A database of a stack may lack a pin, as after `rollout restart`. */
+/** Returns the service for a restart that changes no image. It may lack a pin, as after `rollout restart`. */
 export function withKeptImage(service: Service, revisions: readonly ServiceRevision[]): Service {
-  const isKept = service.stack !== undefined && holdsDatabase(service) && registryTagOf(service) !== undefined;
-  const digest = isKept ? requestedRecordOf(service, revisions)?.image_digest : undefined;
+  const digest = registryTagOf(service) && requestedRecordOf(service, revisions)?.image_digest;
   return digest === undefined ? service : withPin(service, digest);
+}
+
+/** Checks whether a service is a database server whose tag may move to any major version, as `latest` and `alpine` do. */
+export function hasUnversionedTag(service: Service): boolean {
+  const [{ run = {} }, image] = [service, registryTagOf(service)];
+  return image !== undefined && runsDatabase(run) && !/^(pg)?\d/.test(referenceOf(image).tag);
 }

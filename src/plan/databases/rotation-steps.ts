@@ -16,6 +16,7 @@ import { isOneOff } from '#plan/jobs/one-off.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
+import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { withKeptImage } from './kept-image.ts';
 import { databasesOn, jobNameOf, loginsSecretOf, type Server, sqlNameOf } from './records.ts';
@@ -126,7 +127,8 @@ function writesOf(turn: Turn, entry: Entry<Service>): RecordWrite[] | string {
     return sameJson(updated, entry.record) ? [] : [replace(entry, updated), ...renewal];
   if (updateSettingsOf(updated).paused) return `the rollout of ${name} is paused`;
   const grant = grants.get(name)?.record;
-  const kept = grant && !grant.later_revisions ? updated : withKeptImage(updated, recordsIn(revisions.get(name)));
+  const needsPin = updated.stack !== undefined && holdsDatabase(updated) && (!grant || grant.later_revisions);
+  const kept = needsPin ? withKeptImage(updated, recordsIn(revisions.get(name))) : updated;
   return [replace(entry, { ...kept, restart: (kept.restart ?? 0) + 1 }), ...renewal];
 }
 

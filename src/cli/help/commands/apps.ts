@@ -23,7 +23,7 @@ export const appTexts: CommandTexts = {
   },
   'rollout restart': {
     summary: 'restart a service, one instance at a time',
-    text: 'Replace all instances without changing the service. If its image has only a tag, they run the image that the tag names now, even for a database, unless you add --keep-image. Files outside of volumes are lost.',
+    text: 'Replace all instances without changing the service. If its image has only a tag, they run the image that the tag names now, even for a database, unless you add --keep-image. A database server whose tag names no version, such as latest, needs that option. Files outside of volumes are lost.',
     examples: { 'Restart a service': 'rollout restart shop-web --keep-image --wait' },
   },
   'rollout undo': {

@@ -74,6 +74,23 @@ test('a refusal is asked again after a minute, and stays while the registry is d
   assert.match(JSON.stringify(await answerAfter(0, { image: 'app:2', secret })), /"refusal":"could not read the login for docker.io/);
 });
 
+test('an image that its registry lacks is asked for again after a minute, and stays absent while the registry is down', async () => {
+  const clock = new SimulatedClock();
+  const results = [new PhotonError('not_found', 'no such image'), new PhotonError('image_missing', 'it is down'), 'app@d'];
+  const digestOf = (): Promise<string> => {
+    const next = results.shift();
+    return typeof next === 'string' ? Promise.resolve(next) : Promise.reject(next);
+  };
+  const digests = new ImageDigests({ clock, registries: { digestOf, architecturesOf }, onAnswer: () => undefined });
+  const absent = { problem: 'no such image', isAbsent: true };
+  for (const expected of [absent, absent, { digest: 'app@d' }]) {
+    digests.ask(new Map([['a', { image: 'app:1' }]]));
+    await turn();
+    assert.deepEqual(digests.answers.get('a'), expected);
+    await clock.advance(60_000);
+  }
+});
+
 test('a service starts with the digest of its tag within a second; if the registry is silent, with the tag after its limit', async () => {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);

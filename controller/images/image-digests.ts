@@ -1,7 +1,7 @@
 // Asks registries for the digests and architectures of new revisions' images, while the controller plans.
 // Guarantees: each question is answered, even if its registry is not; a silent registry delays others by a few seconds, and only once a
-// minute. An answer belongs to one revision: another one asks again, because the tag may have moved. A refusal is asked again
-// after a minute, and stays until the registry accepts the login.
+// minute. An answer belongs to one revision: another one asks again, because the tag may have moved. Without a digest, it asks
+// again after a minute. A refusal stays until the registry accepts the login.
 import PQueue from 'p-queue';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ImageAnswer, ImageQuestion } from '#plan/core/cluster/snapshot.ts';
@@ -22,7 +22,7 @@ const mostKept = 4096;
 /** After a timeout, a registry is not asked for this long. */
 const silenceMs = 60_000;
 /** The image may be pushed later, or the login may get more rights. */
-const refusalMs = 60_000;
+const askAgainMs = 60_000;
 
 export class ImageDigests {
   /** By the keys of `ask`. */
@@ -55,7 +55,7 @@ export class ImageDigests {
         if (this.#questions.get(key) !== question) return;
         const answer = await this.#answerFor(asked, this.answers.get(key));
         if (this.#questions.get(key) !== question) return;
-        if ('refusal' in answer) question.againAtMs = clock.monotonic() + refusalMs;
+        if (!('digest' in answer)) question.againAtMs = clock.monotonic() + askAgainMs;
         this.answers.set(key, answer);
         this.#options.onAnswer();
       });
@@ -71,13 +71,13 @@ export class ImageDigests {
     return found;
   }
 
-  /** Asks the registry. After a fault it keeps `refused`, the previous answer: a fault must not release the revision. */
-  async #answerFor({ image, ...chosen }: ImageQuestion, refused: ImageAnswer | undefined): Promise<ImageAnswer> {
+  /** Asks the registry. After a fault it keeps the previous answer: a fault must not release a refused revision. */
+  async #answerFor({ image, ...chosen }: ImageQuestion, previous: ImageAnswer | undefined): Promise<ImageAnswer> {
     const { clock, registries, vault } = this.#options;
     const host = registryHostOf(image);
     for (const [other, { untilMs }] of this.#silent) if (untilMs <= clock.monotonic()) this.#silent.delete(other);
     const silent = this.#silent.get(host);
-    if (silent) return refused ?? { problem: silent.problem };
+    if (silent) return previous ?? { problem: silent.problem };
     let login: ClusterLogin | undefined;
     try {
       login = await openLogin(vault, chosen);
@@ -89,7 +89,7 @@ export class ImageDigests {
       if (!login) return { refusal: `could not read the login for ${host}: ${problem}`, advice };
       if (facts.registry !== undefined) return { refusal: problem, advice };
       if (code === 'timeout') this.#silent.set(host, { problem, untilMs: clock.monotonic() + silenceMs });
-      return refused && code !== 'not_found' ? refused : { problem };
+      return code === 'not_found' ? { problem, isAbsent: true } : (previous ?? { problem });
     }
   }
 }

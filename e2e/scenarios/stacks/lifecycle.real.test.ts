@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
+import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { apply, eventually, instances, readRecord, readStore, type Scene, startScene } from '#e2e/scenarios/support.ts';
+import type { JobSummary } from '#ops/jobs/list.ts';
 
 let scene: Scene;
 
@@ -20,10 +22,10 @@ after(async () => {
   await scene?.engine.stop();
 });
 
-async function deploy(stack: string, services: object, rest: object = {}): ReturnType<Scene['cluster']['ctl']> {
+async function deploy(stack: string, services: object, rest: object = {}, ...flags: string[]): ReturnType<Scene['cluster']['ctl']> {
   const file = join(scene.cluster.dir, `${stack}.yaml`);
   await writeFile(file, JSON.stringify({ services, ...rest }));
-  return scene.cluster.ctl(['stack', 'deploy', stack, '-f', file, '--wait=300s']);
+  return scene.cluster.ctl(['stack', 'deploy', stack, '-f', file, '--wait=300s', ...flags]);
 }
 
 const exits = (code: number): object => ({ image: benchImage, entrypoint: ['/busybox', 'sh', '-c', `exit ${code}`] });
@@ -88,6 +90,35 @@ test('a service with restart "no" that fails ends the wait with its exit code', 
   const deployed = await deploy('broken', { once: { ...exits(7), restart: 'no' } });
   assert.equal(deployed.code, 1);
   assert.match(deployed.stdout + deployed.stderr, /not_restarted: the app exited with code 7/);
+});
+
+const onSchedule = (cron: string): object => ({ 'x-photoncloud': { schedule: { cron } } });
+const statusOf = async (stack: string): Promise<string> => (await scene.cluster.ctl(['stack', 'status', stack])).stdout;
+
+test('a cron job runs on its schedule, stack stop pauses it, and stack start resumes it', async () => {
+  const { cluster } = scene;
+  const deployed = await deploy('cron', { tick: { image: benchImage, ...sh('echo tick'), ...onSchedule('* * * * *') } });
+  assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+  await eventually(cluster, 'a run to succeed', async () => /^cron-tick +succeeded /m.test(await statusOf('cron')));
+  const jobAfter = async (verb: string): Promise<JobSummary> => {
+    const { code, stderr, stdout } = await cluster.ctl(['stack', verb, 'cron', '--wait=300s']);
+    assert.equal(code, 0, stdout + stderr);
+    return (await cluster.ctlJson<JobSummary[]>(['job', 'list'])).find(({ job }) => job === 'cron-tick') ?? assert.fail('no job');
+  };
+  const stopped = await jobAfter('stop');
+  assert.deepEqual([stopped.last_run?.trigger, stopped.next_run_at], ['schedule', undefined]);
+  await eventually(cluster, 'the job to be stopped', async () => /^cron-tick +stopped /m.test(await statusOf('cron')));
+  assert.notEqual((await jobAfter('start')).next_run_at, undefined);
+  await jobAfter('stop');
+});
+
+test('a cron job whose registry lacks its image ends the wait, and shows as failed', async () => {
+  const image = `${await startRegistry(scene.cluster.scratch, 'registry')}/team/absent:1`;
+  // A registry on loopback needs a grant.
+  const deployed = await deploy('typo', { report: { image, ...onSchedule('@yearly') } }, {}, '--allow-host-access');
+  assert.equal(deployed.code, 1, deployed.stdout + deployed.stderr);
+  assert.match(deployed.stdout + deployed.stderr, /image_not_found: could not find \S+\/team\/absent:1/);
+  assert.match(await statusOf('typo'), /^typo-report +failed .*image_not_found/m);
 });
 
 test('in a cluster that denies calls, the first call of a service succeeds on a common network, and fails on another one', async () => {

@@ -5,7 +5,7 @@ import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
 import { printTable, printText, printWarnings, progressContext } from '#cli/output/result.ts';
-import { printStackEvent, printUrls } from '#cli/output/stack.ts';
+import { printStackEvent } from '#cli/output/stack.ts';
 import { deploy, preview } from '#cli/stacks/deployment.ts';
 import { parseHostFlag } from '#compose/added-routes.ts';
 import { parseEnvFile } from '#compose/file/env-file.ts';
@@ -96,11 +96,8 @@ async function run(context: Context, given: AppInput, { dryRun, wait, ...flags }
   const { stack } = input;
   const options = { ...flags, isOwn: true, timeoutMs: wait ?? parseDuration(defaultWait, '--wait') };
   const code = await deploy(context, stack, (consent) => ops.deployApp({ ...input, ...consent }), options);
-  if (code !== exitCodes.done) {
-    if (code !== exitCodes.invalid) terminal.err(`to wait for its URL, or to change its --host: photoncloud-ctl app update ${stack}\n`);
-    return code;
-  }
-  printUrls(terminal, stack, await ops.stackUrls({ stack }));
+  if (code !== exitCodes.done && code !== exitCodes.invalid)
+    terminal.err(`to wait for its URL, or to change its --host: photoncloud-ctl app update ${stack}\n`);
   return code;
 }
 

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { JobRun, Service, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
@@ -321,7 +322,20 @@ test('delete needs --yes, leaves other stacks alone, and says where the data is'
   assert.deepEqual(data.at(-1), { kind: 'volume', id: 'shop-db/0', action: 'kept', node_id: 'node-1', sources: ['shop_data'] });
 });
 
-test('a service with a schedule is a cron job, which a deployment neither starts nor waits for', async () => {
+const idle = { desired: 0, ready: 0, updated: 0, next_run_at: '2030-01-01T02:30:00.000Z' };
+const withCronJob = (paused = false): string =>
+  `services: { web: { image: "web:1" }, report: { image: "web:1", x-photoncloud: { schedule: { cron: "@daily", paused: ${paused} } } } }`;
+const stateOfStack = async (context: TestContext) => (await context.ops.listStacks())[0]?.state;
+
+async function withCron(paused = false): Promise<TestContext> {
+  const context = await cluster();
+  assert.equal(await deploy(context, withCronJob(paused)), 0, context.printed.err);
+  await becomeReady(context, 'shop-web');
+  await becomeReady(context, 'shop-report', idle);
+  return context;
+}
+
+test('a service with a schedule is a cron job, which a deployment does not start', async () => {
   const context = await cluster();
   const report = 'report: { image: "web:1", restart: always, x-photoncloud: { schedule: { cron: "30 2 * * *" } } }';
   const yaml = `services: { web: { image: "web:1" }, ${report} }`;
@@ -329,13 +343,14 @@ test('a service with a schedule is a cron job, which a deployment neither starts
   const [job] = await list<Service>(context, 'service');
   assert.deepEqual([job?.name, job?.kind, job?.schedule?.cron], ['shop-report', 'job', '30 2 * * *']);
   await becomeReady(context, 'shop-web');
+  await becomeReady(context, 'shop-report', idle);
   assert.equal(await settle(context, deploy(context, yaml, ['--wait'])), 0, context.printed.err);
   assert.deepEqual(await list(context, 'job-run'), []);
   assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
-  assert.match(context.printed.out, /^shop-report +scheduled/m);
+  assert.match(context.printed.out, /^shop-report +scheduled +0\/1 .*not tested by a run yet; next run at 2030.*image is not checked/m);
+  assert.deepEqual(await context.ops.listStacks(), [{ stack: 'shop', ready: 1, services: 1, state: 'ready' }]);
 
   const alone = `services: { ${report} }`;
-  assert.equal(await settle(context, deploy(context, alone, ['--wait'], 'nightly')), 0, context.printed.err);
   assert.equal(await deploy(context, `services: { web: { image: "web:1", depends_on: [report] }, ${report} }`), 2);
   assert.match(context.printed.err, /depends_on\.report.*it is a cron job/);
   assert.equal(await deploy(context, `services: { web: { image: "web:1", links: [report] }, ${report} }`), 2);
@@ -344,22 +359,87 @@ test('a service with a schedule is a cron job, which a deployment neither starts
   assert.match(context.printed.err, /pre_start.*not before each run of a cron job/);
 });
 
-test('a cron job that runs or is paused leaves its stack ready, and stack stop says that it continues', async () => {
-  const context = await cluster();
-  const withJob = (paused: boolean): string =>
-    `services: { web: { image: "web:1" }, report: { image: "web:1", x-photoncloud: { schedule: { cron: "@daily", paused: ${paused} } } } }`;
-  const stateOfStack = async () => (await context.ops.listStacks())[0]?.state;
-  assert.equal(await deploy(context, withJob(true)), 0, context.printed.err);
-  await becomeReady(context, 'shop-web');
-  assert.equal(await stateOfStack(), 'ready');
+test("a cron job that can't start ends deploy --wait with an error, and shows in its stack", async () => {
+  const context = await withCron();
+  for (const [reason, code, state] of [
+    ['image_not_found', exitCodes.failed, 'failed'],
+    ['no_node', exitCodes.timedOut, 'waiting'],
+  ] as const) {
+    await becomeReady(context, 'shop-report', { ...idle, blocked: [{ reason, message: 'why', since: '2026-01-01T00:00:00Z' }] });
+    assert.equal(await settle(context, deploy(context, withCronJob(), ['--wait=5s'])), code, context.printed.err);
+    assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
+    assert.match(context.printed.out, new RegExp(`^shop-report +${state} .*${reason}: why`, 'm'));
+    assert.equal(await stateOfStack(context), state);
+  }
+});
+
+test("a cron job's failure shows until a run succeeds, which counts only for its revision", async () => {
+  const context = await withCron();
+  const [{ revision } = {}] = await list<ServiceStatus>(context, 'service-status');
+  let runs = 0;
+  const stateAfter = async (fields: Partial<JobRun>) => {
+    const run = { service: 'shop-report', run_id: `run-${++runs}`, trigger: 'operator', created_at: '2026-01-01T00:00:00Z', revision };
+    await putAs(context, keyOf('demo', 'job-run', run.service, run.run_id), { ...run, ...fields });
+    return [(await context.ops.listServices({ service: run.service }))[0]?.state, await stateOfStack(context)];
+  };
+  assert.deepEqual(await stateAfter({ state: 'running' }), ['scheduled', 'ready']);
+  assert.deepEqual(await stateAfter({ state: 'failed', message: 'it exited with code 3' }), ['failed', 'failed']);
+  assert.equal(await settle(context, deploy(context, withCronJob(), ['--wait'])), 0, context.printed.err);
+  assert.match(context.printed.err, /^shop-report has failed: run-2: failed: it exited with code 3$/m);
+  assert.deepEqual(await stateAfter({ state: 'running' }), ['failed', 'failed']);
+  assert.deepEqual(await stateAfter({ state: 'succeeded', revision: '0'.repeat(16) }), ['scheduled', 'ready']);
+  assert.deepEqual(await stateAfter({ state: 'succeeded' }), ['succeeded', 'ready']);
+  assert.deepEqual(await stateAfter({ state: 'pending', message: 'it waits for shop-db' }), ['waiting', 'waiting']);
+});
+
+test('a paused cron job leaves its stack ready, and stays paused after stack stop and stack start', async () => {
+  const context = await withCron(true);
+  assert.equal(await stateOfStack(context), 'ready');
   assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
   assert.match(context.printed.out, /^shop-report +stopped .*its schedule is paused/m);
+  for (const verb of ['stop', 'start']) assert.equal(await ctl(context, 'stack', verb, 'shop'), 0);
+  assert.equal((await context.ops.listJobs())[0]?.schedule?.paused, true);
+});
 
-  assert.equal(await deploy(context, withJob(false)), 0, context.printed.err);
-  assert.equal(await ctl(context, 'job', 'run', 'shop-report', '--detach'), 0, context.printed.err);
-  assert.equal(await stateOfStack(), 'ready');
-  assert.equal(await ctl(context, 'stack', 'stop', 'shop'), 0);
-  assert.match(context.printed.err, /cron jobs still run on their schedule: shop-report\./);
+test('stack stop pauses a cron job until start, restart or the next deployment', async () => {
+  const context = await withCron();
+  const isPaused = async () => (await context.ops.listJobs())[0]?.schedule?.paused;
+  const verbs = ['start', 'restart'].map((verb) => () => ctl(context, 'stack', verb, 'shop'));
+  for (const resume of [...verbs, () => deploy(context, withCronJob())]) {
+    assert.equal(await ctl(context, 'stack', 'stop', 'shop'), 0, context.printed.err);
+    assert.equal(await isPaused(), true);
+    assert.equal(await resume(), 0, context.printed.err);
+    assert.equal(await isPaused(), false);
+  }
+  await assert.rejects(ctl(context, 'stack', 'restart', 'shop', 'report'), /is a job/);
+});
+
+test('stack stop --wait waits until the task of a cron job has ended', async () => {
+  const context = await withCron();
+  const key = keyOf('demo', 'instance', 'shop-report', 'i');
+  const job = { run_id: 'run-1', index: 0, attempt: 1 };
+  await putAs(context, key, { service: 'shop-report', instance_id: 'i', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'ready', job });
+  await ctl(context, 'stack', 'stop', 'shop', 'report');
+  await becomeReady(context, 'shop-report', idle);
+  const stop = () => settle(context, ctl(context, 'stack', 'stop', 'shop', 'report', '--wait=5s'));
+  assert.equal(await stop(), exitCodes.timedOut, context.printed.err);
+  await context.store.transact([], [{ type: 'delete', key }]);
+  assert.equal(await stop(), 0, context.printed.err);
+});
+
+test('deploy --wait ends with the URLs of the stack, but not if it times out', async () => {
+  const context = await cluster();
+  const yaml = 'services: { web: { image: "web:1", expose: [80], x-photoncloud: { routes: [{ host: shop.example.org, tls: "off" }] } } }';
+  assert.equal(await settle(context, deploy(context, yaml, ['--wait=5s'])), exitCodes.timedOut);
+  assert.doesNotMatch(context.printed.out, / is at /);
+  await becomeReady(context, 'shop-web');
+  const route = { id: 'r', host: 'shop.example.org', path: '/', service: 'shop-web', upstream_addr: '10.0.0.1:1', created_revision: 1 };
+  const liveness = { session: '0'.repeat(16), agent_uid: '0'.repeat(16), machine_id: 'm', boot_id: 'b', version: '1' };
+  await putAs(context, keyOf('demo', 'liveness', 'n'), liveness);
+  await putAs(context, keyOf('demo', 'ingress', 'n'), { revision: 1, listen: [], routes: [route] });
+  await putAs(context, keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '10.0.0.1', roles: ['ingress'], ingress_revision: 1 });
+  assert.equal(await settle(context, deploy(context, yaml, ['--wait=5s'])), 0, context.printed.out + context.printed.err);
+  assert.match(context.printed.out, /\nshop is at http:\/\/shop\.example\.org\n$/);
 });
 
 test('if a stack gets another service while delete asks, it asks again, and a refusal deletes nothing', async () => {

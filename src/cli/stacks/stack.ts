@@ -123,7 +123,7 @@ const toneOf = {
   ready: 'good',
   completed: 'good',
   succeeded: 'good',
-  scheduled: 'good',
+  scheduled: 'dim',
   stopped: 'warn',
   waiting: 'warn',
   failed: 'bad',

@@ -6750,7 +6750,7 @@ export interface Service {
    */
   replicas?: number;
   /**
-   * Whether the service is stopped, and so has no instances. `stack stop` sets it, and `stack start` or the next deployment removes it.
+   * Whether the service is stopped, and so has no instances; a cron job then has no scheduled runs. `stack stop` sets it, and `stack start` or the next deployment removes it.
    */
   stopped?: boolean;
   /**

@@ -11,6 +11,11 @@ export const imageReasons = {
     ({ image }) => `the controller asks the registry for the digest of ${image}`,
     'nothing: its instances start when the registry has responded, or after a few seconds',
   ),
+  image_not_found: row(
+    { image: 'text', problem: 'text' },
+    ({ image, problem }) => `could not find ${image}: ${problem}`,
+    'correct the name of the image, or push it. If only the nodes have it, give it a name that begins with localhost/',
+  ),
   /** `images`: each digest with its nodes. */
   image_differs: row(
     { images: 'texts' },

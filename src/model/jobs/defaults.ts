@@ -27,15 +27,15 @@ export function jobSettingsOf(service: Pick<t.Service, 'job'>): ResolvedJob {
 
 export type ResolvedSchedule = Required<NonNullable<t.Service['schedule']>>;
 
-/** Returns the schedule of a job, with its defaults; undefined if it has none. */
-export function scheduleOf(service: Pick<t.Service, 'schedule'>): ResolvedSchedule | undefined {
+/** Returns the schedule of a job, with its defaults; undefined if it has none. That of a stopped job is paused. */
+export function scheduleOf(service: Pick<t.Service, 'schedule' | 'stopped'>): ResolvedSchedule | undefined {
   const { schedule } = service;
   return (
     schedule && {
       cron: schedule.cron,
       time_zone: schedule.time_zone ?? 'UTC',
       concurrency: schedule.concurrency ?? 'forbid',
-      paused: schedule.paused ?? false,
+      paused: schedule.paused === true || service.stopped === true,
       start_within_s: schedule.start_within_s ?? 300,
     }
   );

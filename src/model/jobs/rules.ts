@@ -25,7 +25,8 @@ export const serviceOnly = [
 export function checkJob(service: Service, refuse: Refuse): void {
   const isJob = service.kind === 'job';
   for (const field of isJob ? serviceOnly : (['job', 'schedule'] as const)) {
-    if (service[field] === undefined) continue;
+    // `stack stop` stops a cron job too.
+    if (service[field] === undefined || (field === 'stopped' && service.schedule)) continue;
     const message = isJob ? 'is for long-running services; leave it out of a job' : 'is for jobs; leave it out or set kind to job';
     refuse(`$.${field}`, service[field], isJob ? 'service_only' : 'job_only', message);
   }

@@ -27,12 +27,12 @@ export async function listJobs(context: OpContext): Promise<JobSummary[]> {
   if (services.length === 0) await checkExists(context);
   const jobs = recordsIn(services).filter(({ kind }) => kind === 'job');
   const statusOf = new Map(statuses.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
-  return jobs.map(({ name, schedule }) => {
+  return jobs.map(({ name, schedule, stopped }) => {
     const valid = recordsIn(newestFirst(runs.filter((one) => keyIdsOf(one)[0] === name)));
     const next = statusOf.get(name)?.next_run_at;
     return {
       job: name,
-      ...(schedule && { schedule }),
+      ...(schedule && { schedule: { ...schedule, ...(stopped && { paused: true }) } }),
       active: valid.filter((run) => !isOver(run)).length,
       ...(valid[0] && { last_run: valid[0] }),
       ...(next !== undefined && { next_run_at: next }),

@@ -15,6 +15,7 @@ import type { Change } from '#ops/write/change.ts';
 import { recordIn } from '#plan/core/entries.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { backupAfter, droppedOf, isWriting, keptOf, longestWriteMs, revisionsAfter } from '#plan/stacks/deployments.ts';
 import { followerOf, sourceAfter } from '#plan/stacks/following.ts';
 import { changedSpecs } from '#plan/stacks/undo.ts';
@@ -193,8 +194,8 @@ export async function withOutcome(context: OpContext, { deployments = [] }: Stac
   const { services: names = [] } = deployments.find(({ services }) => services) ?? {};
   const changed = (await listKind(context, 'service')).filter((found) => {
     const service = recordIn(found);
-    // A job with a schedule may fail weeks later.
-    return service && !service.schedule && names.includes(service.name);
+    // A scheduled run may fail weeks later.
+    return service && awaitedOf(service) !== 'schedule' && names.includes(service.name);
   });
   const hasFailed = changed.length > 0 && (await readStates(context, changed)).some(({ state }) => state === 'failed');
   return hasFailed ? [{ ...latest, state: 'failed' }, ...older] : deployments;

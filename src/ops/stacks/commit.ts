@@ -17,6 +17,7 @@ import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { buildProject } from './build.ts';
 import { deployBundle, waitDeployed } from './deploy.ts';
 import type { StackContext } from './directories.ts';
@@ -100,19 +101,17 @@ export async function* deployCommit(
   return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, { type: 'commit' });
 }
 
-/** Waits as `waitDeployed` for the present records of a stack, or of these of its services, and for the last run of each job. */
+/** Waits as `waitDeployed` for the present records of a stack, or of these of its services, and for the runs that it has started. */
 export async function* waitStack(
   context: OpContext,
   { services, stack, ...input }: { stack: string; services?: readonly string[]; leaving?: readonly string[]; timeoutMs: number },
 ): Wait {
   const deployed: Written[] = [];
   for (const { key, modRevision, record } of await readEntries(context, 'service')) {
-    const { kind, name } = record;
-    // The failure of a scheduled run says nothing about the commit.
-    if (record.schedule) continue;
+    const { name } = record;
     if (record.stack !== stack || isOneOff(record) || services?.includes(name) === false || input.leaving?.includes(name)) continue;
     deployed.push({ kind: 'service', id: name, key, action: 'unchanged', mod_revision: modRevision, request: requestIn(record) });
-    const run = kind === 'job' ? lastRun(await runsOf(context, name)) : undefined;
+    const run = awaitedOf(record) === 'run' ? lastRun(await runsOf(context, name)) : undefined;
     if (run) deployed.push({ kind: 'job-run', id: `${name}/${run.run_id}`, key, action: 'unchanged' });
   }
   return yield* waitDeployed(context, { ...input, deployed });

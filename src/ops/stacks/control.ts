@@ -1,4 +1,4 @@
-// Stops, starts and restarts the services of a stack. Jobs stay as they are.
+// Stops, starts and restarts the services of a stack, and its cron jobs. Other jobs stay as they are.
 // Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or service.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -6,12 +6,12 @@ import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
 import { type Changed, changeRecord } from '#ops/store/change.ts';
-import { readRecords } from '#ops/store/read.ts';
 import { pausedError, restartService } from '#ops/apps/rollouts.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { withStoppedDependencies } from '#plan/stacks/start.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -53,17 +53,19 @@ export async function* stackVariables(
   });
 }
 
-const toPause = 'To pause one, add paused: true to its schedule with: photoncloud-ctl edit service NAME';
-
-/** Selects the services with permanent instances. Throws `invalid_argument` if another one is named. */
+/** Selects the services with permanent instances, and the cron jobs. Throws `invalid_argument` if another one is named. */
 async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const selected = yield* selectServices(context, part);
-  const others = selected.filter(({ kind, run }) => !run || kind === 'job');
+  const others = selected.filter((one) => !one.run || awaitedOf(one) === 'run');
   const [other] = others;
   if (!other || !part.services?.length) return selected.filter((one) => !others.includes(one));
-  throw new PhotonError('invalid_argument', other.run ? 'is a job' : 'has no run', {
+  throw notPermanent(other);
+}
+
+function notPermanent(other: Service): PhotonError {
+  return new PhotonError('invalid_argument', other.run ? 'is a job' : 'has no run', {
     where: `service/${other.name}`,
-    ...(other.run && { next: `To run it: photoncloud-ctl job run ${other.name}${other.schedule ? `. ${toPause}` : ''}` }),
+    ...(other.run && { next: `To run it: photoncloud-ctl job run ${other.name}` }),
   });
 }
 
@@ -73,14 +75,12 @@ async function inOrder<T, R>(items: readonly T[], change: (item: T) => Promise<R
   return results;
 }
 
-/** Stops the instances of a stack. The services keep their `replicas` and their data. @role deployer for stacks, changes */
+/**
+ * Stops the instances of a stack, and the scheduled runs of its cron jobs. The services keep their `replicas` and their data.
+ * @role deployer for stacks, changes
+ */
 export async function* stopStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectPermanent(context, part);
-  // A user who stops a whole stack expects that nothing writes to its data.
-  const others = part.services?.length ? [] : await readRecords(context, 'service');
-  const cronJobs = others.filter(({ schedule, stack }) => stack === part.stack && schedule && !schedule.paused).map(({ name }) => name);
-  if (cronJobs.length > 0)
-    yield { type: 'warning', message: `These cron jobs still run on their schedule: ${cronJobs.join(', ')}. ${toPause}` };
   return await inOrder(services, ({ name }) => changeRecord(context, 'service', [name], (service) => ({ ...service, stopped: true })));
 }
 
@@ -102,12 +102,18 @@ export async function* startStack(context: OpContext, part: StackPart): AsyncGen
 
 /** Replaces all instances in rollouts, and starts stopped services. Throws as `restartService`. @role deployer for stacks, changes */
 export async function* restartStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
-  const services = yield* selectToStart(context, part);
+  const selected = yield* selectToStart(context, part);
+  // A cron job has no instances to replace.
+  const services = selected.filter((one) => awaitedOf(one) === 'instances' || one.stopped);
+  const named = part.services?.length ? selected.find((one) => !services.includes(one)) : undefined;
+  if (named) throw notPermanent(named);
   for (const service of services) {
     if (updateSettingsOf(service).paused) throw pausedError(service.name);
     await checkGranted(context, service);
   }
-  return await inOrder(services, async ({ name, stopped }) => {
+  return await inOrder(services, async (service) => {
+    const { name, stopped } = service;
+    if (awaitedOf(service) === 'schedule') return start(context, name);
     const restarted = await restartService(context, { service: name, keepsPin: true });
     return stopped ? start(context, name) : restarted;
   });

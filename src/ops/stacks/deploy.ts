@@ -34,7 +34,7 @@ import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { serviceRows } from '#ops/apps/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
-import { droppedLater, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
+import { awaitedOf, droppedLater, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { droppedOf, isFromCommit } from '#plan/stacks/deployments.ts';
 import { type DataChoice, refusal, twinsOf } from '#plan/stacks/existing-data.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
@@ -491,11 +491,12 @@ export async function* pullStack(
   const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const awaited = new Set(present.flatMap(({ after = [] }) => after));
-  const isRun = ({ record, verdict }: Change): boolean => verdict !== 'unchanged' && awaited.has((record as Service).name);
+  const isRun = (change: Change): boolean =>
+    needsRun(change) && change.verdict !== 'unchanged' && awaited.has((change.record as Service).name);
   const written = yield* asDeployment(context, { read, origin: { type: 'pull' }, changes }, () =>
     write(context, changes, consent, grants, isRun),
   );
-  const idle = changes.filter((change) => isJob(change) && !isRun(change));
+  const idle = changes.filter((change) => needsRun(change) && !isRun(change));
   // A wait would take a job without a run for a service.
   return written.filter(({ error, key }) => error !== undefined || !idle.some(({ manifest }) => manifest.key === key));
 }
@@ -519,6 +520,7 @@ function grantOptionsOf(input: DeployInput, { isStored, left }: StackPlan): Gran
 
 const servicesOf = (changes: readonly Change[]): Service[] => changes.filter(isService).map(({ record }) => record as Service);
 const isJob = (change: Change): boolean => isService(change) && (change.record as Service).kind === 'job';
+const needsRun = (change: Change): boolean => isService(change) && awaitedOf(change.record as Service) === 'run';
 
 function refuseForeign(stack: string, changes: readonly Change[]): void {
   const ownerOf = ({ base }: Change): string | undefined => (base as Service | MTLSPolicy | undefined)?.stack;
@@ -551,16 +553,13 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
   }
 }
 
-/**
- * Writes the changes. Jobs start before the services that wait for them change, or these would start after a run of the old revision.
- * A cron job waits for its schedule.
- */
+/** Writes the changes. Jobs start before the services that wait for them change, or these would start after a run of the old revision. */
 async function* write(
   context: OpContext,
   changes: readonly Change[],
   consent: Consent,
   grants: readonly GrantChange[],
-  isRun = isJob,
+  isRun = needsRun,
 ): AsyncGenerator<StackEvent, Written[]> {
   const isFirst = (change: Change): boolean => !isService(change) || isJob(change);
   const others = changes.filter((change) => !isFirst(change));
@@ -572,7 +571,7 @@ async function* write(
     return first;
   }
   const runs: Written[] = [];
-  for (const job of servicesOf(changes.filter(isJob).filter(isRun)).filter(({ schedule }) => !schedule)) {
+  for (const job of servicesOf(changes.filter(isRun))) {
     const run = await ensureRun(context, job);
     runs.push(run);
     yield { type: 'written', records: [run] };
@@ -594,8 +593,8 @@ function describeLeftovers({ services }: Leftovers, { origin, prune }: DeployInp
 }
 
 /**
- * Waits until the runs in the result of `deployStack` have succeeded, and its services are ready. Fails if one of them does.
- * It waits for no cron job.
+ * Waits until the runs in the result of `deployStack` have succeeded, its services are ready, and its cron jobs can start their next run.
+ * Fails if one of them does.
  * `leaving`: services that are deleted afterwards; until then they may have the HTTP routes of the others.
  * @role viewer for stacks
  */
@@ -603,10 +602,7 @@ export async function* waitDeployed(
   context: OpContext,
   { deployed, leaving, timeoutMs }: { deployed: readonly Written[]; leaving?: readonly string[]; timeoutMs: number },
 ): Wait {
-  const cronJobs = new Set((await readRecords(context, 'service')).flatMap(({ name, schedule }) => (schedule ? name : [])));
-  const services = deployed
-    .filter(({ id, kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined && !cronJobs.has(id))
-    .map(targetOf);
+  const services = deployed.filter(({ kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined).map(targetOf);
   const runs = deployed
     .filter(({ kind }) => kind === 'job-run')
     .map(({ id }) => parseWholeIds('job-run', id))

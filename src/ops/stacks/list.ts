@@ -14,6 +14,7 @@ export interface StackSummary {
   stack: string;
   /** The number of services that are ready, and of jobs that have succeeded. */
   ready: number;
+  /** Without the cron jobs that wait for their first result. */
   services: number;
   state: 'ready' | 'stopped' | 'waiting' | 'failed';
 }
@@ -26,11 +27,12 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([stack, services]) => {
       const own = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
-      // A cron job that runs, or is paused, says nothing about the other services.
-      const cronJobs = recordsIn(services).flatMap(({ name, schedule }) => (schedule ? name : []));
-      const deciding = own.filter(({ service, state }) => state === 'failed' || !cronJobs.includes(service));
+      // A paused cron job says nothing about the other services.
+      const paused = recordsIn(services).flatMap(({ name, schedule }) => (schedule?.paused ? name : []));
+      const deciding = own.filter(({ service, state }) => state === 'failed' || !paused.includes(service));
+      const counted = own.filter((one) => one.state !== 'scheduled');
       const state = services.length === 0 ? 'waiting' : worstOf(deciding.length > 0 ? deciding : own);
-      return { stack, ready: own.filter(isDone).length, services: own.length, state };
+      return { stack, ready: counted.filter(isDone).length, services: counted.length, state };
     });
 }
 
@@ -81,7 +83,7 @@ export async function listServices(context: OpContext, only: { stack?: string; s
   });
 }
 
-/** Checks whether a service is ready or completed, or a job has succeeded or waits for its first scheduled run. */
+/** Checks whether a service is ready or completed, or a job has succeeded. */
 function isDone({ state }: ServiceState): boolean {
-  return ['ready', 'completed', 'succeeded', 'scheduled'].includes(state);
+  return ['ready', 'completed', 'succeeded'].includes(state);
 }

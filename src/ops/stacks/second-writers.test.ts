@@ -10,7 +10,10 @@ import { deployStack } from './deploy.ts';
 
 const at = '2026-12-01T00:00:00Z';
 const db = { image: 'pg', volumes: ['data:/pg'] };
-const refused = { code: 'invalid_argument', message: /^shop-db on a writes to shop_data, as \S+ would; nothing was written/ };
+const refused = {
+  code: 'invalid_argument',
+  message: /^shop-db has its data in shop_data on a, and \S+ would write to it too; nothing was written/,
+};
 
 /** Runs `shop-db` on a volume with the identity `copy`. */
 async function cluster(copy: string) {

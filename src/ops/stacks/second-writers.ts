@@ -28,7 +28,7 @@ export async function refuseSecondWriters(
       if (!nodes.some((node) => node.node_id === id && mayRun(after, node, facts))) continue;
       if (!writer && (await readInstances(context, service)).length === 0) continue;
       throw refusal(
-        `${service} on ${id} writes to ${source}, as ${after.name} would`,
+        `${service} has its data in ${source} on ${id}, and ${after.name} would write to it too`,
         writer
           ? `If ${after.name} replaces it, delete it first, which keeps its data: photoncloud-ctl delete service ${service} --wait. Otherwise mount other data, or add :ro`
           : 'Deploy again when its instances have stopped',

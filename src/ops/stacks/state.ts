@@ -4,11 +4,12 @@ import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { streamStates } from '#plan/explain/why/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { obstaclesOf, progressOf } from '#plan/apps/rollouts/progress.ts';
-import { runProgress } from '#plan/jobs/progress.ts';
+import { isOver, runProgress, scheduleProgress } from '#plan/jobs/progress.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Found, listKind } from '#ops/store/read.ts';
@@ -18,7 +19,7 @@ import type { Kind } from '#model/core/kinds.ts';
 /** The state of one service or job. */
 export interface ServiceState {
   service: string;
-  /** `scheduled`: a cron job that has not run yet. */
+  /** `scheduled`: nothing is known that blocks a cron job, but no run of its revision has succeeded yet. */
   state: 'ready' | 'completed' | 'succeeded' | 'scheduled' | 'stopped' | 'waiting' | 'failed';
   /** Ready instances; of a job, 1 if its last run succeeded. */
   ready: number;
@@ -43,10 +44,11 @@ export async function readStates(context: OpContext, services: readonly Found<'s
   return services.flatMap((found) => {
     const entry = entryIn(found);
     if (!entry || isOneOff(entry.record)) return [];
-    const { kind, name } = entry.record;
-    if (kind === 'job') return stateOfJob(entry.record, recordsIn(runs.get(name) ?? []));
+    const [{ name }, awaited] = [entry.record, awaitedOf(entry.record)];
     const [status] = recordsIn(statuses.get(name) ?? []);
-    const own = instances.get(name) ?? [];
+    const [own, ownRuns] = [instances.get(name) ?? [], recordsIn(runs.get(name) ?? [])];
+    if (awaited === 'run') return stateOfJob(entry.record, ownRuns);
+    if (awaited === 'schedule') return stateOfCronJob(entry, status, recordsIn(own), ownRuns);
     const state = stateOfService(entry, status, endpoints, { valid: recordsIn(own), unreadable: own.filter(({ ok }) => !ok).length });
     if (state.state !== 'ready') return state;
     const { missing, refused, served } = streamStates(entry.record, nodes, status?.conditions);
@@ -76,13 +78,32 @@ function programOf(service: Service): string {
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   const common = { service: job.name, desired: 1, image: programOf(job) };
   const last = lastRun(runs);
-  if (job.schedule?.paused && (!last || runProgress(last).state === 'done'))
-    return { ...common, state: 'stopped', ready: 0, reason: 'its schedule is paused' };
-  if (!last && job.schedule) return { ...common, state: 'scheduled', ready: 0 };
   if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
   const { state, text } = runProgress(last);
   if (state === 'done') return { ...common, state: 'succeeded', ready: 1 };
   return { ...common, state, ready: 0, reason: `${last.run_id}: ${text}` };
+}
+
+function stateOfCronJob(
+  entry: Entry<Service>,
+  status: ServiceStatus | undefined,
+  instances: readonly ServiceInstance[],
+  runs: readonly JobRun[],
+): ServiceState {
+  const job = entry.record;
+  const common = { service: job.name, desired: 1, ready: 0, image: programOf(job) };
+  const { state, text } = scheduleProgress(entry, status, instances);
+  if (state !== 'done') return { ...common, state, reason: text };
+  // A failure shows until a later run has succeeded.
+  const last = lastRun(runs.filter((run) => run.state === 'succeeded' || run.state === 'failed'));
+  if (last?.state === 'failed' && !job.stopped) return stateOfJob(job, [last]);
+  const active = lastRun(runs.filter((run) => !isOver(run)));
+  // Only a run that waits or ends has a message.
+  if (active?.message !== undefined) return stateOfJob(job, [active]);
+  const reason = active && `${active.run_id}: ${runProgress(active).text}`;
+  if (job.stopped || job.schedule?.paused) return { ...common, state: 'stopped', reason: reason ?? text };
+  if (last && last.revision === status?.revision) return { ...common, state: 'succeeded', ready: 1, ...(reason && { reason }) };
+  return { ...common, state: 'scheduled', reason: reason ?? `not tested by a run yet; ${text}` };
 }
 
 function stateOfService(

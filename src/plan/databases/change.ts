@@ -45,7 +45,7 @@ export function startRun(context: PlanContext, job: string): RecordWrite {
 }
 
 /** Returns the failure of a service or a job that waits for a grant or a login, which only a person can add, or whose build fails. */
-function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
+export function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
   const status = statuses.get(name)?.record;
   const blocked = status?.blocked.find(({ reason }) => reason === 'grant_missing' || reason === 'login_needed' || isBuildFailure(reason));
   const isCurrent = status?.observed_mod_revision === services.get(name)?.modRevision;

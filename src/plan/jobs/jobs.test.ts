@@ -4,6 +4,9 @@ import type { JobRun, Service } from '#model/core/generated.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import { workloadOfService } from '#plan/grants/grants.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
+import { scheduleProgress } from './progress.ts';
 import { hasEnded } from './run.ts';
 import { clusterId, ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { scheduledRunId } from './schedule.ts';
@@ -608,6 +611,76 @@ test('a paused schedule has no next time; after a resume the next time counts fr
   cluster.put('service', jobOf({ schedule: everyMinute }));
   cluster.settle();
   assert.equal(cluster.tables.jobRuns.size, 0);
+});
+
+function progressIn(cluster: ModelCluster): string {
+  const entry = cluster.tables.services.get('report') ?? assert.fail('no job');
+  const { state, text } = scheduleProgress(entry, cluster.status('report'), cluster.instances('report'));
+  return `${state}: ${text}`;
+}
+
+const absent = { problem: 'no such image', isAbsent: true } as const;
+
+test('a cron job reports before its first run what would keep that from starting', () => {
+  const found = { digest: 'report@sha256:one' };
+  const secrets = [{ name: 'token', env: 'TOKEN', version: '0'.repeat(16) }];
+  const cases: [Partial<Service>, ReturnType<NonNullable<ModelCluster['registry']>>, RegExp][] = [
+    [{}, found, /^done: next run at \S+$/],
+    [{}, { problem: 'it is down' }, /^done: next run at \S+; its image is not checked$/],
+    [{}, undefined, /^waiting: image_pending/],
+    [{}, absent, /^failed: image_not_found: could not find report:1: no such image$/],
+    [{ run: { image: `report@sha256:${'0'.repeat(64)}` } }, absent, /^failed: image_not_found/],
+    [{}, { refusal: 'it requires a login', advice: undefined }, /^waiting: login_needed/],
+    [{ run: { image: 'report:1', secrets } }, found, /^waiting: secret_missing/],
+    [{ run: { image: 'report:1', volumes: [{ source: '/etc', target: '/etc' }] } }, found, /^waiting: grant_missing/],
+    [{ placement: { roles: ['gpu'] } }, found, /^waiting: no_node: .*gpu/],
+    [{ schedule: { cron: 'never' } }, found, /^failed: invalid_schedule/],
+    [{ schedule: { ...everyMinute, paused: true } }, absent, /^done: its schedule is paused$/],
+  ];
+  for (const [fields, answer, expected] of cases) {
+    const cluster = new ModelCluster();
+    cluster.addNode('n1');
+    cluster.registry = () => answer;
+    cluster.put('service', jobOf({ schedule: everyMinute, ...fields }));
+    cluster.settle();
+    assert.match(progressIn(cluster), expected);
+    assert.deepEqual([cluster.tables.jobRuns.size, cluster.instances('report')], [0, []]);
+  }
+});
+
+test("a cron job's image is missing even if a grant names its tag, until a run shows that a node has it", () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('n1');
+  cluster.registry = () => absent;
+  const job = jobOf({ schedule: { cron: '86400' }, run: { image: 'report:1', volumes: [{ source: '/etc', target: '/etc' }] } });
+  const { access, spec } = workloadOfService(job, nothingReserved);
+  cluster.put('grant', { service: 'report', access, spec_sha256: spec, placement: { constraints: [] } });
+  cluster.put('service', job);
+  cluster.settle();
+  assert.equal(cluster.tables.grants.get('report')?.record.image, 'report:1');
+  assert.match(progressIn(cluster), /^failed: image_not_found/);
+  ask(cluster);
+  assert.equal(untilEnded(cluster).state, 'succeeded');
+  cluster.settle();
+  assert.match(progressIn(cluster), /^done/);
+});
+
+test('a stopped cron job ends its scheduled run and starts no other, but runs on request', () => {
+  const cluster = clusterWith(jobOf({ schedule: everyMinute }));
+  const states = () => [...(cluster.tables.jobRuns.get('report')?.values() ?? [])].map(({ record }) => record.state);
+  cluster.pass(60);
+  step(cluster);
+  step(cluster);
+  assert.deepEqual(states(), ['running']);
+  cluster.put('service', jobOf({ schedule: everyMinute, stopped: true }));
+  step(cluster);
+  step(cluster);
+  cluster.settle();
+  cluster.pass(200);
+  cluster.settle();
+  assert.deepEqual([states(), cluster.status('report')?.next_run_at], [['stopped'], undefined]);
+  ask(cluster);
+  assert.equal(untilEnded(cluster).state, 'succeeded');
 });
 
 test('a changed schedule applies at once; an unreadable one is reported and blocks nothing else', () => {

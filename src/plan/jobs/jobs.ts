@@ -1,7 +1,7 @@
 // Plans all runs of a job: run.ts plans a single run, schedule.ts when a run starts by schedule.
 // Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay; a broken run
 // stays as it is, with its instances.
-import { jobSettingsOf } from '#model/jobs/defaults.ts';
+import { jobSettingsOf, scheduleOf } from '#model/jobs/defaults.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
@@ -12,10 +12,12 @@ import { deleteEnded, endInstance } from '#plan/apps/services/ending.ts';
 import { admitRequest } from '#plan/apps/services/grants.ts';
 import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import { endOrphan } from '#plan/apps/services/orphans.ts';
-import { loginWait } from '#plan/apps/rollouts/revision-image.ts';
+import { absentImageWait, imageOfRevision, loginWait } from '#plan/apps/rollouts/revision-image.ts';
+import { secretWait } from '#plan/apps/services/secrets.ts';
 import { deleteOldRevisions } from '#plan/apps/rollouts/revisions.ts';
 import { advanceRun, hasEnded } from './run.ts';
 import { planSchedule } from './schedule.ts';
+import { roomWait } from './task.ts';
 import type { JobPass } from './run-transaction.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 
@@ -41,6 +43,7 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
   if (wait) report.blocked.push(wait);
   planSchedule(context, entry, active, report);
   for (const run of active) advanceRun(pass, run);
+  if (!wait && scheduleOf(service)?.paused === false) checkNextRun(pass, runs);
   endOthers(pass);
   prune(context, service, runs);
   const current = revisionOfStored(service);
@@ -48,6 +51,23 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
   count(pass, report);
   for (const { slot: _slot, ...reason } of report.blocked) context.blocked.push({ key: entry.key, ...reason });
   return report;
+}
+
+/** Reports what would keep the next scheduled run from starting, which may be weeks away. */
+function checkNextRun(pass: JobPass, runs: readonly Entry<JobRun>[]): void {
+  const { active, context, parts, report, service } = pass;
+  const { revision = '' } = report;
+  const image = imageOfRevision(context, service, revision);
+  report.imageDigest = image?.image_digest;
+  // Then a node has its own copy of the image, whatever the registry has.
+  const hasRun = runs.some(({ record }) => record.revision === revision && record.tasks?.some(({ exit_code: code }) => code !== undefined));
+  const wait =
+    secretWait(context, service) ??
+    (image ? undefined : explain('image_pending', { image: service.run?.image ?? '' })) ??
+    (report.imageDigest === undefined && !hasRun ? absentImageWait(context, service, revision) : undefined) ??
+    // The next run gets the room of the current one, which reports its own obstacles.
+    (active.length === 0 && parts.instances.length === 0 ? roomWait(pass) : undefined);
+  if (wait) report.blocked.push(wait);
 }
 
 function emptyReport(revision: string | undefined): ServiceReport {

@@ -1,6 +1,9 @@
-// The progress and the output of a job's run. Pure.
-import type { JobRun } from '#model/core/generated.ts';
-import type { Progress } from '#plan/apps/rollouts/progress.ts';
+// The progress and the output of a job's run, and whether a cron job can start its next one. Pure.
+import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { obstaclesOf, type Progress } from '#plan/apps/rollouts/progress.ts';
+import { isImageId } from '#plan/images/reference.ts';
 
 type Task = NonNullable<JobRun['tasks']>[number];
 
@@ -27,6 +30,38 @@ export function runProgress(run: JobRun | undefined): Progress {
   if (isOver(run)) return { state: 'failed', text: `${run.state}${counts}${why}` };
   if (run.state === undefined) return { state: 'waiting', text: 'waiting for a controller' };
   return { state: 'waiting', text: `${run.ending === undefined ? run.state : 'ending'}${counts}${why}` };
+}
+
+/** A missing grant or login is not among them: the status may be older than the record that adds it. */
+const failures: ReadonlySet<string> = new Set(['image_not_found', 'invalid_schedule']);
+
+/** Returns the progress of a cron job. It is done if nothing is known that keeps its next run from starting. */
+export function scheduleProgress(
+  { modRevision, record: { name, run, schedule, stopped } }: Entry<Service>,
+  status: ServiceStatus | undefined,
+  instances: readonly ServiceInstance[],
+): Progress {
+  if (!status || status.observed_mod_revision < modRevision) return { state: 'waiting', text: 'waiting for a controller' };
+  if (stopped || schedule?.paused) return { state: 'done', text: 'its schedule is paused' };
+  const blocked = status.blocked.filter(({ reason }) => reason !== 'run_under_way');
+  const conditions = status.conditions.filter(({ type }) => type === 'invalid_schedule');
+  const starting = instances.filter(({ reason, state }) => state === 'starting' && reason !== undefined);
+  const [found] = obstaclesOf(name, { ...status, blocked, conditions }, starting);
+  if (!found) {
+    const isUnchecked = run?.image !== undefined && !isImageId(run.image) && status.image_digest === undefined;
+    return { state: 'done', text: `next run at ${status.next_run_at ?? 'no time'}${isUnchecked ? '; its image is not checked' : ''}` };
+  }
+  const { about, details, message, reason, what } = found;
+  // A run keeps its revision, so no change of the job helps it.
+  const outdated = starting.find(({ revision }) => revision !== status.revision)?.job?.run_id;
+  return {
+    state: failures.has(reason) ? 'failed' : 'waiting',
+    text: `${what}${reason}: ${message}`,
+    advice:
+      outdated === undefined
+        ? adviceOn(reason, about, details)
+        : `stop the run of the previous revision: photoncloud-ctl job stop ${outdated}`,
+  };
 }
 
 /** Returns the new part of an output. `missed`: the output between the two parts is lost. */

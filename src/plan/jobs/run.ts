@@ -87,7 +87,7 @@ function waitsForRun({ entry, pass }: Step): Explained | undefined {
 
 function whyEnding({ entry, pass, run }: Step): Ending | undefined {
   const { nowMs, tables } = pass.context.snapshot;
-  if (run.desired === 'stopped') return 'stopped';
+  if (run.desired === 'stopped' || (pass.service.stopped && run.trigger === 'schedule')) return 'stopped';
   // The run belongs to a deleted job of the same name.
   if (entry.createRevision < (tables.services.get(run.service)?.createRevision ?? 0)) return 'job_deleted';
   // A run that hangs, or lacks its image, would keep its service stopped even after the job is corrected.

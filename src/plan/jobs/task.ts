@@ -80,17 +80,14 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     waitFor(step, task, `instance ${previous} of the deleted run with the same id has not ended yet`);
     return false;
   }
-  const start = { service, resources: from.spec.resources };
-  const overQuota = context.quotas.wait(start) ?? context.sizes.wait(from);
+  const overQuota = quotaWait(pass, from);
   if (overQuota) {
     step.waits.push(overQuota);
     report.blocked.push({ slot: task.index, ...overQuota });
     return false;
   }
   const subject = { service: service.name, slot: task.index, run: from.spec.run };
-  const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
-  const homeless = whyNoNodeForData(home);
-  const found = homeless ? { ok: false as const, reason: homeless } : place(pass, task, from, home);
+  const found = findNode(pass, task.index, from);
   const hold = found.ok ? holdOn(context, { ...subject, node_id: found.use.view.id, job: true }) : undefined;
   const placed = hold ? { ok: false as const, reason: hold.reason } : found;
   if (!placed.ok) {
@@ -105,7 +102,7 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   const ports = takePorts(use, service, from.spec);
   if (!ports) return false;
   step.left--;
-  context.quotas.add(start);
+  context.quotas.add({ service, resources: from.spec.resources });
   context.sizes.add(from);
   context.fleet().count(use.view.id, service.name, from.spec.resources, 1);
   const attempts = task.attempts + 1;
@@ -124,6 +121,27 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   return true;
 }
 
+/** Returns why the first task of a new run would find no room now. Reserves nothing. */
+export function roomWait(pass: JobPass): Explained | undefined {
+  const from = specNow(pass.service);
+  if (!from) return undefined;
+  // A placer counts each instance that it has placed.
+  const found = findNode({ ...pass, placers: new Map() }, 0, from);
+  return quotaWait(pass, from) ?? (found.ok ? undefined : found.reason);
+}
+
+function quotaWait({ context, service }: JobPass, from: InstanceSpec): Explained | undefined {
+  return context.quotas.wait({ service, resources: from.spec.resources }) ?? context.sizes.wait(from);
+}
+
+function findNode(pass: JobPass, index: number, from: InstanceSpec): Placement | { ok: false; reason: Explained } {
+  const { context, service } = pass;
+  const subject = { service: service.name, slot: index, run: from.spec.run };
+  const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
+  const homeless = whyNoNodeForData(home);
+  return homeless ? { ok: false, reason: homeless } : place(pass, index, from, home);
+}
+
 /** Returns an instance that this task still has. A deleted run may be created again, with the same id, while its instance still ends. */
 function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | undefined {
   const views = [...pass.views.values()];
@@ -133,7 +151,7 @@ function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | un
 /** Chooses the node of a task. `home`: where the data is that the task shares with a service, or the container that it joins. */
 function place(
   { context, parts, placers, service }: JobPass,
-  { index }: Task,
+  index: number,
   { revision, spec }: InstanceSpec,
   home: Home | undefined,
 ): Placement {

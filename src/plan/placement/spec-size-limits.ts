@@ -57,7 +57,8 @@ export function changeBeyondSize(scope: Scope, name: string, before: readonly Se
 
 /** Returns why a service is so large that nothing of its record may be applied; undefined if its size is acceptable. */
 export function sizeWait({ assignments }: ClusterTables, service: Service): Explained | undefined {
-  if (service.stopped) return undefined;
+  // A stopped job still runs on request.
+  if (service.stopped && service.kind !== 'job') return undefined;
   const instances = assignments.get(service.name)?.size ?? 0;
   return (
     excess('service', service.name, requestedBy([service])) ??

@@ -56,6 +56,14 @@ export function droppedLater(present: readonly Service[], desired: DesiredStack)
   return services.filter((service) => !exclusiveOf(service).some((one) => taken.includes(one)));
 }
 
+/**
+ * Returns what a deployment waits for: the `instances` of a service, or the `run` of a job, both of which it starts. For a cron job it
+ * starts nothing, and waits until its `schedule` can start a run.
+ */
+export function awaitedOf({ kind, schedule }: Service): 'instances' | 'run' | 'schedule' {
+  return kind !== 'job' ? 'instances' : schedule ? 'schedule' : 'run';
+}
+
 /** Returns the run that other services wait for; undefined if the deployment must start one, as the current revision has not succeeded. */
 export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | undefined {
   const last = lastRun(runs);

@@ -192,3 +192,24 @@ test('a takeover is deleted with its node, and so is its order', () => {
   cluster.settle();
   assert.deepEqual([cluster.tables.takeovers.size, cluster.tables.orders.size], [0, 0]);
 });
+
+test('a takeover does not wait for the run of a cron job, but stops nothing if its registry lacks the image', () => {
+  const report: Service = {
+    name: 'shop-report',
+    stack: 'shop',
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'report:1' },
+    schedule: { cron: '86400' },
+  };
+  const cluster = new TakenCluster([report]);
+  assert.equal(cluster.after(1, report), 'running');
+  const lacking = new TakenCluster([report]);
+  lacking.registry = () => undefined;
+  assert.equal(lacking.after(1, report), 'preparing');
+  lacking.registry = () => ({ problem: 'no such image', isAbsent: true });
+  assert.equal(lacking.after(1), 'returned');
+  assert.match(lacking.takeover.problem ?? '', /image_not_found/);
+  assert.ok(!lacking.tasks.includes('take_over'));
+});

@@ -16,9 +16,11 @@ import { lastRun } from '#plan/apps/services/dependencies.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
-import { progressOfRun, progressOfService, recordsIn } from '#plan/databases/change.ts';
+import { obstacleOf, progressOfRun, progressOfService, recordsIn } from '#plan/databases/change.ts';
+import { scheduleProgress } from '#plan/jobs/progress.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { awaitedOf } from './deploy.ts';
 
 /** The fields that change, and the records that are written with them. A new phase has no message until its first step. */
 interface Step extends Partial<Pick<Takeover, 'failed_service' | 'message' | 'phase' | 'problem' | 'return_problem'>> {
@@ -138,6 +140,8 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
     const progress = progressOfEntry(context, entry);
     if (progress.state === 'failed') return [{ name, ...progress }];
     if (entry.record.kind !== 'job' && !revisions.get(name)?.size) return waiting(`it has no revision yet: ${progress.text}`);
+    // The registry may still say that it lacks the image of a cron job.
+    if (progress.text.startsWith('image_pending')) return [{ name, ...progress }];
     return isPlaceable(node) ? [] : waiting(`${node.id} ${whyNotPlaceable(node)}`);
   });
   return first ? waitFor(context, takeover, [first, ...others], preparingMs) : { phase: 'stopping' };
@@ -145,9 +149,10 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
 
 function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {
   const { tables } = context.snapshot;
-  const { kind, name, schedule } = entry.record;
-  if (kind !== 'job') return progressOfService(context, entry);
-  if (schedule) return { state: 'done', text: 'it runs on its schedule' };
+  const [{ name }, awaited] = [entry.record, awaitedOf(entry.record)];
+  if (awaited === 'instances') return progressOfService(context, entry);
+  if (awaited === 'schedule')
+    return obstacleOf(tables, name) ?? scheduleProgress(entry, tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name)));
   const run = lastRun(recordsIn(tables.jobRuns.get(name)));
   return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
 }

@@ -47,7 +47,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack stop': {
     summary: 'stop the services of a stack, and keep their data',
-    text: 'Stop services until `stack start` or the next deployment. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
+    text: 'Stop services and cron jobs until `stack start` or the next deployment. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
     args: ofStack,
     examples: { 'Stop all services': 'stack stop shop', 'Stop one service': 'stack stop shop worker' },
     guides: ['verbs'],

@@ -11,6 +11,8 @@ import type { Mirror } from '#store/mirror.ts';
 import { buildChecker, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { failedProgressOf, type Observed, obstaclesOf, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
+import { scheduleProgress } from '#plan/jobs/progress.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 
@@ -36,7 +38,7 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
       const { instances, status } = observed;
       const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
       const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
-      const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observed);
+      const progress = missingGrant(clusterId, mirror, service) ?? withSchedule(clusterId, mirror, service, progressOf(target, observed));
       const unbuilt = checkBuild(mirror);
       const withoutImage = missingLogin(clusterId, mirror, service) ?? unbuilt;
       const failure = progress.state === 'waiting' && (withoutImage ?? unstarted ?? crashLoop(mirror));
@@ -48,6 +50,14 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   // Also the instances of other services, which may be the cause.
   const watched = [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)];
   return { rows, watched };
+}
+
+/** Continues the wait for a cron job until its next run can start. */
+function withSchedule(clusterId: string, mirror: Mirror, name: string, progress: Progress): Progress {
+  const entry = mirroredEntry(clusterId, mirror, 'service', name);
+  if (progress.state !== 'done' || !entry || awaitedOf(entry.record) !== 'schedule') return progress;
+  const { instances, status } = observe(clusterId, mirror, name);
+  return scheduleProgress(entry, status, instances);
 }
 
 /** Says what keeps a service from becoming ready; undefined if its status names nothing, or is outdated. */

@@ -34,7 +34,7 @@ export function targetOf({
 export interface Observed {
   /** mod_revision of the Service now; undefined if it is deleted. */
   service: number | undefined;
-  /** A job is done once the controller has seen it. */
+  /** A job is done once the controller has seen it; a stopped one, once its tasks have ended. */
   isJob?: boolean;
   /** Its record is valid, and has no `run`. */
   isUnmanaged?: boolean;
@@ -68,7 +68,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
   if (!status || status.observed_mod_revision < target.modRevision) return { state: 'waiting', text: 'waiting for a controller' };
   const replacement = target.request && replacementOf(target.request, status, observed);
   if (replacement !== undefined) return replaced(target.service, replacement);
-  if (observed.isJob) return { state: 'done', text: 'seen by a controller' };
+  if (observed.isJob && observed.replicas !== 0) return { state: 'done', text: 'seen by a controller' };
   const others = instances.filter((one) => isOther(one, status));
   // The status may ask for fewer instances for now: none until the runs of a previous job end.
   const desired = observed.replicas ?? status.desired;

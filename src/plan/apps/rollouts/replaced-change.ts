@@ -8,7 +8,7 @@ import type { Service, ServiceStatus } from '#model/core/generated.ts';
 export interface ServiceRequest {
   /** The revision of its spec; absent if the change is only about replicas. */
   revision?: string;
-  /** Absent for a job, and for a global service that is not stopped. */
+  /** Absent for a job and for a global service, unless it is stopped. */
   replicas?: number;
 }
 
@@ -21,7 +21,7 @@ export function requestedReplicas(service: Service): number | undefined {
 export function requestIn(service: Service): ServiceRequest {
   const revision = revisionOf(service);
   if (revision === undefined) return {};
-  const replicas = service.kind === 'job' ? undefined : requestedReplicas(service);
+  const replicas = service.kind === 'job' && !service.stopped ? undefined : requestedReplicas(service);
   return { revision, ...(replicas !== undefined && { replicas }) };
 }
 

@@ -121,6 +121,20 @@ export function loginWait(context: PlanContext, service: Service, revision: stri
   return explain('login_needed', { problem: answer.refusal, advice: answer.advice, version: question.secret?.version });
 }
 
+/** Returns why a revision without a digest may not start: its registry lacks the image, or has not responded yet. */
+export function absentImageWait(context: PlanContext, service: Service, revision: string): Explained | undefined {
+  const { memory } = context.snapshot;
+  const { key, question } = imageQuestionOf(context, service, revision);
+  const { image } = question;
+  if (!memory.images || image === '' || isImageId(image)) return undefined;
+  // Under the key of the revision, a refusal would block a run whose grant names the image by its tag.
+  const ownKey = `${key} exists`;
+  context.images.set(ownKey, question);
+  const answer = memory.images.get(ownKey);
+  if (!answer) return explain('image_pending', { image });
+  return 'problem' in answer && answer.isAbsent ? explain('image_not_found', { image, problem: answer.problem }) : undefined;
+}
+
 /** Returns the registry lookup for a revision, and its key. Another login gives another key, so the controller asks again. */
 export function imageQuestionOf(
   context: PlanContext,

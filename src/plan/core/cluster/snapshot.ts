@@ -139,7 +139,8 @@ export interface ImageQuestion extends ChosenLogin {
 /** What a registry answered about an image: its digest, why there is none, or why it needs a login. */
 export type ImageAnswer =
   | { digest: string; architectures?: string[] }
-  | { problem: string }
+  /** `isAbsent`: the registry has responded, and has no such image. */
+  | { problem: string; isAbsent?: true }
   | { refusal: string; advice: string | undefined };
 
 /** A cron expression and its IANA time zone. */

@@ -86,7 +86,7 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
         found.push(clusterProblemOf(`${subject} slot ${one.slot}`, one, about));
     const isBuilding = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)].includes('image_building');
     for (const one of blocked.filter(({ reason }) => !isBuilding || reason !== 'member_waits'))
-      if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
+      if (one.reason !== 'image_pending' && (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason)))
         found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
     if (failedUpdateOf(status)) return found;

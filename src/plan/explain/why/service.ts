@@ -139,7 +139,7 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   const what = run.image ?? run.unit ?? (run.command ?? []).join(' ');
   if (serviceKindOf(service) === 'job') {
     const when = service.schedule
-      ? `on the schedule ${service.schedule.cron}${service.schedule.paused ? ', which is paused' : ''}`
+      ? `on the schedule ${service.schedule.cron}${service.schedule.paused ? ', which is paused' : ''}${service.stopped ? ', stopped until stack start' : ''}`
       : 'on request';
     return [`a job: ${what}, driver ${run.driver}, ${when}`];
   }

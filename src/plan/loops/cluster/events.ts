@@ -262,7 +262,7 @@ function statusEvents({ action, tables }: Done): EventNote[] {
     ['rollout_paused', 'held_for_backup', 'held_for_move', 'held_for_restore', 'restore_failed', 'move_failed', 'move_cancelled'].includes(
       reason,
     );
-  notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => !hasOwnEvents(reason)));
+  notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => !hasOwnEvents(reason) && reason !== 'image_pending'));
   notes.push(...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !reportedElsewhere.has(type)));
   return notes;
 }

@@ -31,6 +31,10 @@ const searches = {
   backup: 'volume-backups',
   letsencrypt: 'https',
   'how do I restore my backups': 'restore',
+  'migration before deploy': 'jobs',
+  'import sql dump': 'dumps',
+  'redirect old domain': 'routes',
+  'staging password': 'routes',
 };
 
 const missing: string[] = [];

@@ -29,7 +29,8 @@ const miniSearch = {
       /^(an?|the|to|of|for|with|my|i|how|do|can|is)$/i.test(term) ? null : term.toLowerCase().replace(/(?<=\w\w[^s_])s$/, ''),
   },
   searchOptions: {
-    combineWith: 'AND',
+    // A section need not have every word: MiniSearch multiplies its score by the number of words that match.
+    combineWith: 'OR',
     // One wrong letter would turn SSO into SSH.
     fuzzy: (term: string): number => (term.length > 5 ? 0.2 : 0),
     /** Guides come before the reference, that before the pages for developers, and the top of a page before its sections. */

@@ -84,7 +84,11 @@ async function create(context: Context, options: TokenOptions): Promise<void> {
   printResult(context, result, ({ command }) => {
     terminal.out(`${command}\n`);
     terminal.err(
-      `Run this command on the new machine as root, within ${age(options.ttlMs)}. It works for ${count(options.uses, 'machine')} and is not shown again.\n`,
+      `It works within ${age(options.ttlMs)}, for ${count(options.uses, 'machine')}, and is not shown again. On the new machine, as root:
+  1. Install the package of PhotonCloud, such as with: apt install ./photoncloud_*.deb
+  2. Run the command above.
+  3. Only then run: photoncloud-ctl install
+`,
     );
   });
 }

@@ -62,6 +62,7 @@ test('a token comes with one command to run; the store has only the hash of its 
     /^photoncloud-agent join https:\/\/10\.0\.0\.2:8443 --token ([a-z0-9]{10})\.([\w-]{43}) --ca-fingerprint sha256:a{64}\n$/.exec(
       context.printed.out,
     ) ?? [];
+  assert.match(context.printed.err, /1\. Install the package.*\n.*2\. Run the command above.*\n.*3\. .*photoncloud-ctl install/);
   assert.deepEqual(await read(context, 'join-token', id), {
     token_id: id,
     hash_sha256: sha256Hex(secret),

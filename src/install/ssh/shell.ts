@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { sshAdvice } from '#plan/install/ssh-advice.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 
@@ -63,7 +64,7 @@ export async function openShell(context: ShellContext, destination?: string): Pr
   };
   try {
     await login('true').catch((thrown: unknown) => {
-      throw failure(destination, thrown, 'could not connect: ', `Check that this works: ssh ${destination}`);
+      throw failure(destination, thrown, 'could not connect: ', sshAdvice(destination, asPhotonError(thrown).message, process.env));
     });
     return await asRoot(terminal, destination, login, close);
   } catch (thrown) {

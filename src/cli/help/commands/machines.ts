@@ -36,7 +36,7 @@ export const machineTexts: CommandTexts = {
   },
   'node add': {
     summary: 'add machines to the cluster over SSH',
-    text: 'Install PhotonCloud on machines over SSH, and join them to the cluster. Run it on a node. Without SSH, use `node token create`.',
+    text: 'Install PhotonCloud on machines over SSH, and join them to the cluster. Run it on a node. Without SSH, use `node token create`.\nIf your SSH key is on your laptop, log in to the node with `ssh -A`. sudo hides the forwarded key, unless you add --preserve-env=SSH_AUTH_SOCK.',
     args: { hosts: 'the machines, each as [USER@]HOST; the user is root, or may use sudo' },
     examples: {
       'Add two servers': 'node add root@10.0.0.2 root@10.0.0.3',
@@ -47,7 +47,7 @@ export const machineTexts: CommandTexts = {
   'node token': { summary: 'let machines join with a token, without SSH', guides: ['add-machines'] },
   'node token create': {
     summary: 'create a join token, and print the command that uses it',
-    text: 'Create a join token, and print the command to run on the new machine.',
+    text: 'Create a join token, and print the command to run on the new machine. Install the package of PhotonCloud there first.',
     examples: { 'Let one machine join': 'node token create', 'Replace a broken machine': 'node token create --node node-3 --replace' },
   },
   'node token list': { summary: 'list the join tokens, without their secrets', examples: { 'List them': 'node token list' } },

@@ -96,11 +96,38 @@ test('install invites the first admin, prints the link only on a terminal, and c
     firstLogin({ execute, terminal: { interactive }, signal: new AbortController().signal } as InstallHost, firstAdminName(sudoUser));
   assert.match(await install(false), /^to get the invitation .* user invite admin --reset$/);
   await api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'user', 'admin') }]);
-  const [, invitation] = /^https:\S+\/invitation#(\w+)\n.* the admin ada\.$/.exec(await install(true, 'Ada@example.com')) ?? [];
+  const printed = await install(true, 'Ada@example.com');
+  const [, invitation] = /^https:\S+\/invitation#(\w+)\n.* the admin ada\.\n/.exec(printed) ?? [];
+  assert.ok(printed.endsWith(`photoncloud-ctl login ${api.url()} --ca-fingerprint ${fingerprint()}`), printed);
   assert.match(await install(true, 'other'), /user invite ada --reset$/);
   const headers = { authorization: `Bearer ${invitation}` };
   assert.equal((await post(api, accountPaths.password, { password: 'correct horse battery' }, { headers })).status, 200);
   assert.equal(await install(true, 'other'), api.url());
+});
+
+test('the commands that user invite and token create print log a laptop in, and an invitation works there only once', async () => {
+  const token = (await api.token([{ role: 'admin' }])).authorization.replace('Bearer ', '');
+  const admin = { PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token, PHOTONCLOUD_CA_FINGERPRINT: fingerprint() };
+  const run = async (args: string, answers?: string[], more = {}) => {
+    const env = { HOME: join(scratch.dir, 'laptop'), PHOTONCLOUD_TIMEOUT: '5m', ...more };
+    const { ended, printed } = runHere(args.split(' '), { env, ...(answers && { answers }) });
+    const text = `${await ended} ${printed.out}${printed.err}`;
+    return { text, secret: printed.out.trim(), command: /^ {2}photoncloud-ctl (login .*)$/m.exec(printed.err)?.[1] ?? '' };
+  };
+  const password = 'correct horse battery';
+  const { command, secret: link } = await run('user invite lena --role viewer:shop', undefined, admin);
+  assert.equal(command, `login ${api.url()} --ca-fingerprint ${fingerprint()}`);
+  const withLink = `login ${link} --ca-fingerprint ${fingerprint()}`;
+  // None of these uses the invitation up.
+  assert.match((await run(`login ${link}`, ['n', password, password])).text, /^2 [^]*the CA is not confirmed/);
+  assert.match((await run(withLink)).text, /^2 .*this is no terminal/);
+  assert.match((await run(withLink, [password, 'another'])).text, /^2 .*the passwords differ/);
+  assert.match((await run(withLink, ['short', 'short'])).text, /^2 .*a password must have/);
+  assert.match((await run(command, [link, password, password])).text, /^0 logged in[^]*--user lena\n/);
+  assert.match((await run(withLink, [password, password])).text, /^1 .*this invitation was used already/);
+  const personal = await run('token create --personal');
+  assert.match((await run(personal.command, [personal.secret])).text, /^0 logged in/);
+  assert.match((await run('auth whoami')).text, /^0 .*lena/s);
 });
 
 test('an invited user logs in with a password, and is refused once an admin has disabled it', async () => {

@@ -56,13 +56,20 @@ function addCreateCommand(group: Command): void {
         ? await ops.createPersonalToken({ name, role, stacks, ttlMs })
         : role && (await ops.createApiToken({ name, role, stacks, ttlMs }));
       if (!created) throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', { expected: personRoles.join(', ') });
-      printResult(context, created, ({ ends_with: source, expires_at: end, id, roles, token, user }) => {
+      printResult(context, created, ({ ends_with: source, expires_at: end, id, login_command: login, roles, token, user }) => {
         if (source !== undefined)
           terminal.err(`This token is revoked with the token ${visible(source)} that you use. For one that stays, log in as a user.\n`);
+        printLoginCommand(context, 'To log in on another machine', 'token', login);
         terminal.err(`token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
         terminal.out(`${token}\n`);
       });
     });
+}
+
+/** Prints the command that asks for a secret. The secret is no argument of it, because other users can read the arguments of a process. */
+export function printLoginCommand({ terminal }: Context, purpose: string, secret: string, command: string | undefined): void {
+  if (command !== undefined)
+    terminal.err(`${purpose}, run this there, and enter the ${secret} (or add --token-file FILE):\n  ${visible(command)}\n`);
 }
 
 /** Prints tokens, sessions or passkeys as a table. */

@@ -22,7 +22,7 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
   program
     .command('login <url>')
     .option('--user <name>', 'log in as this user, with a password')
-    .option('--token-file <file>', 'file with an API token, or - for stdin (PHOTONCLOUD_TOKEN)')
+    .option('--token-file <file>', 'file with an API token or an invitation link, or - for stdin (PHOTONCLOUD_TOKEN)')
     .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
     .runAlone(async (url, options) => (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host));
   program.command('logout').action(async () => {

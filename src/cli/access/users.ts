@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { personRoles, type RoleBinding } from '#plan/access/person.ts';
-import { printLink, printRemaining } from './credentials.ts';
+import { printLink, printLoginCommand, printRemaining } from './credentials.ts';
 
 const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 
@@ -24,6 +24,7 @@ export function addUserCommands(program: Command): void {
     .run(async (context, name, { reset, role }) => {
       printResult(context, await context.ops.inviteUser({ name, reset, roles: role }), (invitation) => {
         printLink(context, `${name} is ${describeRoles(invitation.roles)}. Send this link only to ${name}; it works`, invitation);
+        printLoginCommand(context, 'To accept it on a laptop without a browser', 'link', invitation.login_command);
         // A script takes the link from the standard output.
         const { terminal } = context;
         if (invitation.remaining) printRemaining({ ...context, terminal: { ...terminal, out: terminal.err } }, name, invitation.remaining);

@@ -2,14 +2,14 @@
 // Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has accepted.
 import { resolve } from 'node:path';
 import { presentedRoot } from '#api/find-root.ts';
-import { loginPaths, type PasswordLogin } from '#api/people-protocol.ts';
+import { type Account, accountPaths, loginPaths, type NewPassword, passwordLength, type PasswordLogin } from '#api/people-protocol.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/core/options.ts';
 import { visible } from '#platform/terminal.ts';
 import { type LoginHost, type Credential, deviceSecret, findLogin, type Login, saveLogin, useContext } from './logins.ts';
-import { Connection, readText } from './connection.ts';
+import { type ApiRequest, Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
 import { askForCa, completeLogin, parseApiUrls, parseToken, withNamedCa } from './open.ts';
 
@@ -17,9 +17,12 @@ export type LoginFlags = GlobalFlags & { user?: string; tokenFile?: string; caFi
 
 export async function logIn(address: string, flags: LoginFlags, host: LoginHost): Promise<number> {
   const { env, signal, terminal } = host;
-  const urls = parseApiUrls(address);
+  const link = invitationIn(address) && URL.parse(address);
+  const urls = parseApiUrls(link ? link.origin : address);
   const server = (await withNamedCa(urls, flags, env)) ?? (await askForCa(urls, (url) => confirmedCa(url, timeoutOf(flags, env), host)));
-  const given = { ...server, credential: await credentialOf(server, flags, host) };
+  const entered = link ? parseToken(address) : await credentialOf(server, flags, host);
+  const invitation = 'token' in entered ? invitationIn(entered.token) : undefined;
+  const given = { ...server, credential: invitation ? await acceptInvitation(server, invitation, flags, host) : entered };
   const connection = new Connection(given, timeoutOf(flags, env));
   const login = await completeLogin(connection, given, signal).finally(() => connection.close());
   const url = login.answered;
@@ -37,16 +40,13 @@ export async function logIn(address: string, flags: LoginFlags, host: LoginHost)
 }
 
 /** Ends the session of a login, if it has one. A failure is only a warning, so that the logout works without the cluster too. */
-export async function endSessionOf(login: Login, flags: GlobalFlags, { env, signal, terminal }: LoginHost): Promise<void> {
+export async function endSessionOf(login: Login, flags: GlobalFlags, host: LoginHost): Promise<void> {
   const { credential } = login;
   if (!credential || !('token' in credential) || parseSecret(credential.token)?.type !== 'session') return;
-  const connection = new Connection(login, timeoutOf(flags, env));
   try {
-    await connection.withServer(signal, (server) => connection.json(server, { path: loginPaths.logout, body: {}, signal }));
+    await send(login, { path: loginPaths.logout, body: {} }, flags, host);
   } catch (thrown) {
-    terminal.err(`could not end the session, so it lasts until it expires: ${visible(asPhotonError(thrown).message)}\n`);
-  } finally {
-    connection.close();
+    host.terminal.err(`could not end the session, so it lasts until it expires: ${visible(asPhotonError(thrown).message)}\n`);
   }
 }
 
@@ -62,21 +62,49 @@ async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHo
 }
 
 /** Asks for a user's password and code, and returns a session. */
-async function logInByPassword(server: Login, name: string, flags: LoginFlags, { env, signal, terminal }: LoginHost): Promise<Credential> {
+async function logInByPassword(server: Login, name: string, flags: LoginFlags, host: LoginHost): Promise<Credential> {
+  const { terminal } = host;
   if (!terminal.ask)
     throw new PhotonError('invalid_argument', '--user asks for a password, and this is no terminal', {
       next: "Create a personal token on the dashboard's page Account, and give it with --token-file or PHOTONCLOUD_TOKEN",
     });
   const password = await terminal.ask('password: ', true);
   const code = await terminal.ask('code of your authenticator app, if you have set one up: ');
-  const body: PasswordLogin = { name, password, code, device: await deviceSecret(env, server) };
-  const anonymous = new Connection(server, timeoutOf(flags, env));
-  try {
-    const request = { path: loginPaths.passwordToken, body, signal };
-    return parseToken((await anonymous.withServer(signal, (one) => anonymous.json<{ token: string }>(one, request))).token);
-  } finally {
-    anonymous.close();
-  }
+  return startSession(server, { name, password, code }, flags, host);
+}
+
+/** Returns the secret of an invitation's link, even of one that was cut short: the controller explains what is wrong with it. */
+function invitationIn(text: string): string | undefined {
+  return /(?:^|#)(photoncloud_invitation_\w*)$/.exec(text)?.[1];
+}
+
+/** Sets the password of an invited user, as the invitation's page does, and returns a session. */
+async function acceptInvitation(server: Login, token: string, flags: LoginFlags, host: LoginHost): Promise<Credential> {
+  const { env, terminal } = host;
+  if (!terminal.ask)
+    throw new PhotonError('invalid_argument', 'could not accept the invitation: it asks for a new password, and this is no terminal', {
+      next: 'Run the command in a terminal. A script needs an API token instead: photoncloud-ctl token create --help',
+    });
+  const invited = { ...server, credential: { token } };
+  const { name } = await send<Account>(invited, { path: accountPaths.account }, flags, host);
+  const password = await terminal.ask(`new password for ${visible(name)} (at least ${passwordLength.min} characters): `, true);
+  if (password !== (await terminal.ask('repeat the password: ', true)))
+    throw new PhotonError('invalid_argument', 'the passwords differ, so none was set', { next: 'Run the command again' });
+  const body: NewPassword = { password, device: await deviceSecret(env, server) };
+  await send(invited, { path: accountPaths.password, body }, flags, host);
+  const again = visible(`photoncloud-ctl login ${server.urls.join()} --user ${name}`);
+  terminal.err(`Your password is set. When the session has expired, log in with: ${again}\n`);
+  return startSession(server, { name, password }, flags, host);
+}
+
+async function startSession(server: Login, login: PasswordLogin, flags: LoginFlags, host: LoginHost): Promise<Credential> {
+  const body: PasswordLogin = { ...login, device: await deviceSecret(host.env, server) };
+  return parseToken((await send<{ token: string }>(server, { path: loginPaths.passwordToken, body }, flags, host)).token);
+}
+
+function send<T>(login: Login, request: Omit<ApiRequest, 'signal'>, flags: GlobalFlags, { env, signal }: LoginHost): Promise<T> {
+  const connection = new Connection(login, timeoutOf(flags, env));
+  return connection.withServer(signal, (server) => connection.json<T>(server, { ...request, signal })).finally(() => connection.close());
 }
 
 async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): Promise<Credential> {
@@ -95,7 +123,7 @@ async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): 
   if (session !== undefined) return parseToken(session);
   if (terminal.ask) {
     terminal.err('To log in with a password instead, add --user NAME.\n');
-    return parseToken(await terminal.ask('token: ', true));
+    return parseToken(await terminal.ask('token or invitation link: ', true));
   }
   throw new PhotonError('invalid_argument', 'the credential is missing', {
     next: 'Give your name with --user, a token with --token-file or PHOTONCLOUD_TOKEN, or a certificate with --cert-file and --key-file',

@@ -81,7 +81,7 @@ export function timeoutOf(flags: GlobalFlags, env: Environment): number {
 export function clusterOf(settings: Settings): string {
   if (settings.cluster_id !== undefined) return settings.cluster_id;
   throw new PhotonError('invalid_argument', 'the cluster id is missing', {
-    next: 'Set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
+    next: 'On a laptop, log in first: photoncloud-ctl login --help. Otherwise, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
   });
 }
 

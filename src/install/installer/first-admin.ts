@@ -10,8 +10,10 @@ export function firstLogin(host: InstallHost, name: string): Promise<string> {
     const users = await runAsAdmin<UserSummary[]>(host, ['user', 'list']);
     const invite = (who: string): string => `to get the invitation of the first admin, run sudo photoncloud-ctl user invite ${who} --reset`;
     if (users.length === 0) {
-      const { url } = await runAsAdmin<Invitation>(host, ['user', 'invite', name, '--role', 'admin']);
-      return host.terminal.interactive ? `${url}\nOpen this link within 7 days, to set the login of the admin ${name}.` : invite(name);
+      const { login_command: login, url } = await runAsAdmin<Invitation>(host, ['user', 'invite', name, '--role', 'admin']);
+      if (!host.terminal.interactive) return invite(name);
+      const byCli = login === undefined ? '' : `\nOr run this on your laptop, and enter the link:\n  ${login}`;
+      return `${url}\nOpen this link within 7 days, to set the login of the admin ${name}.${byCli}`;
     }
     const [only] = users;
     if (users.length === 1 && only && only.state !== 'active') return invite(only.name);

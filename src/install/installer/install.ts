@@ -458,6 +458,7 @@ To practise while they run, use --drill instead, and do not reconnect.
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
   photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one
+  photoncloud-ctl login --help               use the cluster from your laptop
   photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;
   terminal.out(`\nThe cluster ${clusterId} is ready.${next}\n${login}`);
   return exitCodes.done;

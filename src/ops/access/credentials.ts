@@ -27,10 +27,12 @@ import {
   dashboardUrls,
   hasFreshLogin,
   lineageOf,
+  loginCommand,
   type RemainingAccess,
   remainingAccess,
   staleLogin,
   summaryOf,
+  type WithLoginCommand,
 } from './logins.ts';
 
 export interface ApiTokenOptions {
@@ -48,7 +50,7 @@ export interface PersonalTokenOptions extends Omit<ApiTokenOptions, 'role'> {
   role?: PersonRole | undefined;
 }
 
-type NewToken = CredentialSummary & { token: string };
+type NewToken = CredentialSummary & WithLoginCommand & { token: string };
 
 export interface NewPipelineToken extends NewToken {
   /** The id of the pipeline's token that has created it, and whose revocation ends it. */
@@ -81,7 +83,7 @@ export async function createPersonalToken(context: CredentialsContext, options: 
   const login = sourceIdOf(holder, 'user');
   if (login === undefined)
     throw new PhotonError('unsupported', `only an invited user has personal tokens, and you are ${holder.user}`, {
-      next: 'Log in as a user, or create a token for a pipeline',
+      next: 'To log a laptop in as a user, see: photoncloud-ctl login --help. For a token that belongs to no user, use --role instead of --personal',
     });
   // The new one would outlive the revocation of a stolen one.
   if (sourceIdOf(holder, 'token') !== undefined)
@@ -118,9 +120,11 @@ async function createToken(
   checkName(name, 'token');
   if (taken.has(name))
     throw new PhotonError('already_exists', `there is a token ${name} already`, { next: 'Choose another name, or revoke that token' });
+  const login = await loginCommand(context);
   const names = { user: actorOf(name), name, created_by: holder.user };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, ...names, lifetimeMs: ttlMs });
-  if ((await oldestFirst()).find((one) => one.name === name)?.id === record.id) return { ...summaryOf(record, holder), token: secret };
+  if ((await oldestFirst()).find((one) => one.name === name)?.id === record.id)
+    return { ...summaryOf(record, holder), ...login, token: secret };
   // Another request has taken the name meanwhile: a transaction can't guard a list.
   await credentials.delete(record, holder.user);
   return createToken(context, options, actorOf, fields);

@@ -2,6 +2,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
+import { findJoinTarget } from '#ops/certificates/join-target.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listHostCertificates } from '#ops/ingress/tls.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
@@ -62,6 +63,22 @@ export async function dashboardUrls(context: CredentialsContext): Promise<[strin
   const [url, ...others] = new Set([...(isServed ? [`https://${host}`] : []), ...(await context.logins.urls())]);
   if (url !== undefined) return [url, ...others];
   throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
+}
+
+/** A result with a secret that logs the CLI in. */
+export interface WithLoginCommand {
+  /** The command for another machine. It has no secret. Absent if no controller runs. */
+  login_command?: string;
+}
+
+export async function loginCommand(context: OpContext): Promise<WithLoginCommand> {
+  try {
+    const { caFingerprint, controllers } = await findJoinTarget(context);
+    return { login_command: `photoncloud-ctl login ${controllers.join()} --ca-fingerprint sha256:${caFingerprint}` };
+  } catch (thrown) {
+    if (thrown instanceof PhotonError && thrown.code === 'not_found') return {};
+    throw thrown;
+  }
 }
 
 /** Throws `invalid_argument` unless a user or a token may have this name. */

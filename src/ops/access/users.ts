@@ -12,6 +12,8 @@ import {
   type CredentialsContext,
   dashboardUrls,
   lineageOf,
+  loginCommand,
+  type WithLoginCommand,
   readCredentials,
   type RemainingAccess,
   remainingAccess,
@@ -44,7 +46,7 @@ export interface InviteOptions {
   reset?: boolean | undefined;
 }
 
-export interface Invitation {
+export interface Invitation extends WithLoginCommand {
   name: string;
   roles: RoleBinding[];
   /** Works once. */
@@ -71,6 +73,7 @@ export async function inviteUser(context: CredentialsContext, { name, reset = fa
     });
   const [url, ...controllers] = await dashboardUrls(context);
   const { creator, tokens } = await lineageOf(context);
+  const login = await loginCommand(context);
   const inviter = { invited_by: creator, ...(tokens && { invited_with: tokens }) };
   const user = await change(context, name, reset ? 'user_reset' : 'user_invited', (before): User => {
     if (before && !reset)
@@ -88,7 +91,15 @@ export async function inviteUser(context: CredentialsContext, { name, reset = fa
     ...boundToInviter(holder),
     created_by: holder.user,
   });
-  return { name, roles: user.roles, url: `${url}/invitation#${secret}`, controllers, expires_at: record.expires_at ?? '', ...left };
+  return {
+    name,
+    roles: user.roles,
+    url: `${url}/invitation#${secret}`,
+    controllers,
+    expires_at: record.expires_at ?? '',
+    ...login,
+    ...left,
+  };
 }
 
 /**

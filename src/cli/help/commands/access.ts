@@ -6,9 +6,10 @@ const user = { name: 'name of the user' };
 export const accessTexts: CommandTexts = {
   login: {
     summary: 'log in to a cluster from this machine',
-    text: 'Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nA CI pipeline needs no login: see `explain connection`.',
-    args: { url: 'address of a controller, or several with commas' },
+    text: 'Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nFor the first login on a laptop, install the same package there, and use your invitation link: the command then asks for a new password. `install` prints the link of the first admin, and `sudo photoncloud-ctl user invite` on the first machine prints another one. `user invite` and `token create` also print the whole login command.\nA CI pipeline needs no login: see `explain connection`.',
+    args: { url: 'address of a controller, or several with commas; or an invitation link' },
     examples: {
+      'Accept an invitation: paste its link when asked': 'login https://10.0.0.1:8443',
       'Log in with a password': 'login https://10.0.0.1:8443 --user anna',
       'Log in to a second cluster with a token': 'login https://10.0.1.1:8443 --context staging --token-file token.txt',
     },
@@ -40,7 +41,7 @@ export const accessTexts: CommandTexts = {
   },
   'user invite': {
     summary: 'create a user, and print the invitation link',
-    text: 'Create a user, and print the link with which the user sets a passkey or a password.',
+    text: 'Create a user, and print the link with which the user sets a passkey or a password: in a browser, or with `login`.',
     args: user,
     examples: {
       'Add a user with read-only access': 'user invite anna --role viewer',
@@ -64,10 +65,10 @@ export const accessTexts: CommandTexts = {
   token: { summary: 'create API tokens for CI pipelines and scripts', guides: ['api-tokens', 'ci'] },
   'token create': {
     summary: 'create an API token, and print it once',
-    text: 'Create an API token, and print it once. `explain connection` shows how a pipeline uses it.',
+    text: 'Create an API token, and print it once, with the command that logs another machine in. `explain connection` shows how a pipeline uses it.',
     examples: {
       'Let a CI pipeline deploy one stack': 'token create --role deployer --stack shop --name ci',
-      'Create a token for your own laptop': 'token create --personal --ttl 30d',
+      'Stay logged in for 30 days, after `login --user`': 'token create --personal --ttl 30d',
     },
   },
   'token list': { summary: 'list your tokens; for an operator, all', examples: { 'See when tokens expire': 'token list' } },

@@ -33,12 +33,13 @@ export function checkWritten(records: readonly Written[]): void {
 export async function attemptCommit({ context, followed, save }: Work, git: GitSource, commit: string): Promise<void> {
   const { record, revision } = followed;
   const { stack } = record;
-  const notes: string[] = [];
+  const [errors, notes]: [string[], string[]] = [[], []];
   const step = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
     save((status) => afterStep({ ...followed, status }, { commit, request: git.request, ...next }, context.clock.now()));
   /** The outcome must be saved even if the secret can't be. */
   const keptNotes = async (): Promise<Pick<CommitAttempt, 'notes_version'>> => {
-    const version = notes.length === 0 ? undefined : await putCommitNotes(context, stack, notes).catch(() => undefined);
+    const lines = [...errors, ...(errors.length > 0 && notes.length > 0 ? ['These notes are no errors:'] : []), ...notes];
+    const version = lines.length === 0 ? undefined : await putCommitNotes(context, stack, lines).catch(() => undefined);
     return version === undefined ? {} : { notes_version: version };
   };
   await step({ state: 'fetching' });
@@ -46,24 +47,25 @@ export async function attemptCommit({ context, followed, save }: Work, git: GitS
     const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
     const onBuild = () => step({ state: 'building', has_build_log: true });
     const written = await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {
-      if (event.type === 'finding') notes[event.effect === 'refused' ? 'unshift' : 'push'](describeFinding(event));
+      if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));
       if (event.type === 'warning' || event.type === 'note') notes.push(event.message);
     });
     checkWritten(written);
   } catch (thrown) {
     context.signal.throwIfAborted();
     const error = asPhotonError(thrown);
-    const why = `; a deployer sees why with: photoncloud-ctl stack status ${stack}`;
     if (error instanceof GrantNeeded) {
-      notes.unshift(...error.requests.map(({ access, service }) => `${service} asks for ${access.map(describeHostAccess).join(', ')}`));
+      errors.unshift(...error.requests.map(({ access, service }) => `${service} asks for ${access.map(describeHostAccess).join(', ')}`));
       // The operator's approval deploys it.
       return step({ state: 'needs_grant', message: 'it needs host access', stack_revision: revision, ...(await keptNotes()) });
     }
-    notes.unshift(error.explain());
+    errors.unshift(error.explain());
     const kept = await keptNotes();
     const problem = error.code === 'process_failed' ? 'its build has failed' : 'it is refused';
-    if (isFaultOfCommit(error.code)) return step({ state: 'failed', message: problem + why, ...kept });
-    const trouble = { code: error.code, message: `could not deploy the commit (${error.code})${why}` };
+    if (isFaultOfCommit(error.code)) return step({ state: 'failed', message: problem, ...kept });
+    const message =
+      error.code === 'image_missing' ? 'could not get an image from its registry' : `could not deploy the commit (${error.code})`;
+    const trouble = { code: error.code, message };
     await save((status) => afterRetry(status, commit, trouble, context.clock.now(), kept));
     throw error;
   }

@@ -372,13 +372,36 @@ test('a failed build is a failed commit, and a lost builder is not', async (t) =
   const builder = agents.nodes['n1'] ?? assert.fail();
   const files = { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM scratch' };
   builder.buildFailure = new PhotonError('process_failed', 'the build has failed');
-  assert.deepEqual([(await attemptOf(git.push(url, files))).message?.split(';')[0], (await history()).length], ['its build has failed', 1]);
+  assert.deepEqual([(await attemptOf(git.push(url, files))).message, (await history()).length], ['its build has failed', 1]);
   builder.buildFailure = new PhotonError('api_unreachable', 'the builder is lost');
   const commit = git.push(url, files);
   await until(async () => (await status())?.attempt?.retry);
   assert.deepEqual(await problems(), ['notice following_retries']);
   builder.buildFailure = undefined;
   assert.deepEqual([(await attemptOf(commit)).state, await problems()], ['deployed', []]);
+});
+
+test('a build that reaches no registry ends the wait with its cause, and is retried', async (t) => {
+  const { admin, agents, attemptOf, described, git, notes, open, status, until } = await bed(t);
+  await open();
+  const builder = agents.nodes['n1'] ?? assert.fail();
+  builder.buildFailure = new PhotonError('image_missing', 'lookup registry.example: no such host');
+  const commit = git.push(url, { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM a' });
+  await until(async () => (await status())?.attempt?.retry);
+  const request = (await status())?.attempt?.request ?? '';
+  assert.equal((await collect(ops.waitCommit(admin, { stack, request, timeoutMs: 1000 }))).result.outcome, 'failed');
+  assert.match(await notes(), /no such host/);
+  assert.match(await described(), /could not get an image from its registry\n/);
+  assert.match(JSON.stringify(await ops.listProblems(admin)), /sees the details with: photoncloud-ctl stack status shop/);
+  builder.buildFailure = undefined;
+  assert.equal((await attemptOf(commit)).state, 'deployed');
+});
+
+test('the notes of a refused commit are listed apart from its errors', async (t) => {
+  const { notes, open, push } = await bed(t);
+  await open();
+  await push('web:2', 'deploy: { update_config: { parallelism: 1 } }\n    ports: [x]');
+  assert.match(await notes(), /is refused: .*\nThese notes are no errors:\n.*update_config/);
 });
 
 test('a rollout that never ends delays no other stack, and fails after its time, even with other leaders', async (t) => {

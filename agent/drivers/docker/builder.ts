@@ -3,12 +3,13 @@
 // start, none of its processes is a user of the machine. It sees the machine's programs, the cache of one stack and the files of one build.
 // It ends when the agent does. Logins and secrets reach it on its standard input, and stay in its memory.
 import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { PassThrough } from 'node:stream';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { type EngineInfo, missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { buildNameOf } from '#plan/images/build-container.ts';
-import { describeLimits, isRegistryOutage } from '#plan/images/stack-builds.ts';
+import { describeLimits, isRegistryOutage, registryHostsIn } from '#plan/images/stack-builds.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { builderUid, type BuilderTask, type ImageBuilder } from '#agent/core/driver.ts';
@@ -191,10 +192,14 @@ export class DockerBuilder implements ImageBuilder {
         last = text.trim() || last;
       }
     };
-    const spec = this.#specOf(task);
+    const spec = this.#specOf(task, registryHostsIn(await readFile('/etc/hosts', 'utf8').catch(() => '')));
     const { code, errors } = await oneShots.runAs(spec, bodyOf(spec, info), { input, output }, signal);
     if (code === 0) return;
-    if (code === exits.failed) throw new PhotonError(isRegistryOutage(last) ? 'image_missing' : 'process_failed', last);
+    if (code === exits.failed && isRegistryOutage(last))
+      throw new PhotonError('image_missing', last, {
+        next: `Check that a container on ${nodeId} reaches the registry. Its name must be in DNS, or in /etc/hosts with an IPv4 address that is not loopback`,
+      });
+    if (code === exits.failed) throw new PhotonError('process_failed', last);
     if (code === exits.killed) throw new PhotonError('process_failed', 'it was killed, as at its limit of memory (builds.memory_mb)');
     if (code === exits.noProgram)
       throw new PhotonError('unsupported', `${nodeId} lacks perl, dockerd, the command docker, or its plugin buildx`, {
@@ -205,7 +210,7 @@ export class DockerBuilder implements ImageBuilder {
     });
   }
 
-  #specOf({ cache, limits, network, stack, work }: BuilderTask): UnitSpec {
+  #specOf({ cache, limits, network, stack, work }: BuilderTask, hosts: Record<string, string>): UnitSpec {
     const { clusterId, nodeId } = this.#options;
     const name = buildNameOf(nodeId);
     const shown = ofMachine.filter(existsSync).map((path) => ({ source: path, target: path, readOnly: true }));
@@ -231,8 +236,14 @@ export class DockerBuilder implements ImageBuilder {
         // Their profiles for containers forbid all mounts.
         unconfined: ['apparmor', 'selinux'],
       },
-      // The lowest weight: apps get the processor first.
-      container: { attached: true, cpu_shares: 2, tmpfs: inMemory.map((path) => ({ path, options })) },
+      container: {
+        attached: true,
+        // The lowest weight: apps get the processor first.
+        cpu_shares: 2,
+        // Only for the daemon: BuildKit gives each step a file of its own.
+        extra_hosts: hosts,
+        tmpfs: inMemory.map((path) => ({ path, options })),
+      },
     };
   }
 

@@ -95,6 +95,41 @@ volumes:
     fields: ['service.backup', 'cluster.backup'],
     guides: ['volume-backups'],
   },
+  migrations: {
+    summary: 'migrate a database before the new version starts',
+    aliases: ['migration', 'migrate', 'pre-deploy', 'release-command'],
+    text: 'A service becomes a job if another one waits for it with `service_completed_successfully`. A deployment runs the job if it has changed, as with a new image, or has failed. The new instances of `web` start only after it has succeeded. A rollback does not undo a migration.',
+    compose: `${web(`expose: [8080]
+depends_on:
+  migrate: { condition: service_completed_successfully }`)}
+  migrate:
+    image: example/web:1
+    command: [./manage.py, migrate]`,
+    examples: { 'Read its output': 'stack logs shop migrate', 'Run it again': 'job run shop-migrate' },
+    guides: ['jobs'],
+  },
+  staging: {
+    summary: 'run a second copy of an app, from another branch',
+    aliases: ['environments', 'preview'],
+    text: 'Deploy the same files under another stack name. That stack has its own services, volumes, secrets and variables, and so its own database. Commit what differs as compose.staging.yaml: the routes, and `ports: !reset []` if a service publishes ports. `explain basic-auth` shows a route with a password.',
+    examples: {
+      'Give it its own variables': 'stack set-env staging DB_PASSWORD',
+      'Follow the branch staging':
+        'stack deploy staging --from https://git.example.org/shop.git --ref staging -f compose.yaml -f compose.staging.yaml',
+    },
+    guides: ['staging'],
+  },
+  'basic-auth': {
+    summary: 'put a password in front of a site',
+    aliases: ['basic_auth', 'basicauth', 'password', 'htpasswd'],
+    text: "`basic_auth` names a secret of the route's stack, with a line USER:HASH for each user. `secret set --basic-auth` asks for a password, and stores such a line.",
+    compose: web(`expose: [8080]
+x-photoncloud:
+  routes: [{ host: staging.example.org, basic_auth: testers }]`),
+    examples: { 'Set the password before you deploy': 'secret set testers --stack shop --basic-auth anna' },
+    fields: ['service.routes'],
+    guides: ['routes'],
+  },
   'cron-job': {
     summary: 'run a command on a schedule',
     aliases: ['cron', 'cronjob', 'cron-jobs', 'schedule'],
@@ -113,7 +148,7 @@ volumes:
   routes: {
     summary: 'domains, HTTPS, redirects and basic authentication',
     aliases: ['route', 'domain', 'domains', 'https', 'reverse-proxy', 'redirect'],
-    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`.",
+    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`.",
     compose: web(`expose: [8080]
 x-photoncloud:
   routes:
@@ -174,7 +209,7 @@ access: allow`,
   'rolling-update': {
     summary: 'zero-downtime deployments, canaries, automatic rollback',
     aliases: ['zero-downtime', 'canary', 'update', 'rollback'],
-    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. With `canary: 1`, an update waits for `rollout promote`.',
+    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. To avoid that, keep its files in a database or in object storage, and use `expose` with a route instead of `ports`. With `canary: 1`, an update waits for `rollout promote`.',
     compose: web(`expose: [8080]
 x-photoncloud:
   health: { type: http, path: /healthz }

@@ -1,6 +1,7 @@
 // Secrets on the command line, with a real vault over a simulated store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { compare } from 'bcryptjs';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -242,4 +243,18 @@ test('an encrypted value is refused under another name or stack, in another clus
     assert.doesNotMatch(await expect(apply(context, [{ ...document, ...other }]), 2, /must/), /hunter2/);
   await expect(apply(context, [document, document]), 2, /already defined/);
   await expect(run(context, ['secret', 'list', '-o', 'json']), 0, /^\[\]/);
+});
+
+test('--basic-auth stores the hash of the password without its line end, and refuses what a route could not use', async () => {
+  const context = await cluster();
+  await expect(set(context, 'sesame\n', '--basic-auth', 'anna'), 0, /created/);
+  for (const [password, user] of [
+    ['\n', 'anna'],
+    ['a\nb', 'anna'],
+    ['x'.repeat(73), 'anna'],
+    ['sesame', 'anna:x'],
+  ] as const)
+    await expect(set(context, password, '--basic-auth', user), 2, /password must be|user of --basic-auth/);
+  const [user, hash = ''] = (await run(context, ['secret', 'show', 'token']))[1].trim().split(':');
+  assert.deepEqual([user, await compare('sesame', hash)], ['anna', true]);
 });

@@ -12,6 +12,7 @@ import {
   stackOfScope,
 } from '#model/secrets/secrets.ts';
 import type { Effect, ListedVersion } from '#ops/secrets/secrets.ts';
+import { accountLine } from '#plan/ingress/node/basic-auth.ts';
 import { encryptContent } from '#store/secrets/age.ts';
 import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -73,6 +74,11 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
     commandOn(secrets, name)
       .option('--from-file <file>', 'read the value from a file, or from stdin with -')
       .addOption(new Option('--generate', 'use 48 random hex digits').conflicts('fromFile'))
+      .addOption(
+        new Option('--basic-auth <user>', "the value is this user's password: store USER:HASH, for basic_auth of a route").conflicts(
+          'generate',
+        ),
+      )
       // Commander would print them.
       .allowExcessArguments();
   for (const verb of ['create', 'set'] as const)
@@ -104,7 +110,13 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
 async function readContent(
   { random, terminal }: Context,
   { stdin }: SecretHost,
-  { args, fromFile, generate, ...named }: SecretName & { args: readonly string[]; fromFile?: string; generate?: true },
+  {
+    args,
+    basicAuth,
+    fromFile,
+    generate,
+    ...named
+  }: SecretName & { args: readonly string[]; basicAuth?: string; fromFile?: string; generate?: true },
 ): Promise<SecretContent> {
   const id = parseSecretId(named);
   const title = secretTitle(id);
@@ -118,11 +130,23 @@ async function readContent(
     value = await readFile(fromFile).catch(({ code }: NodeJS.ErrnoException) => {
       throw refusal(`the file can't be read (${code})`);
     });
-  else if (terminal.ask) value = Buffer.from(await terminal.ask(`Value of ${title}: `, true));
+  else if (terminal.ask)
+    value = Buffer.from(await terminal.ask(basicAuth === undefined ? `Value of ${title}: ` : `Password of ${basicAuth}: `, true));
   else throw refusal('the value is missing');
   // The usual cause is a failed command before a pipe, and all apps would get it.
   if (value.length === 0) throw refusal('the value is empty');
-  return { ...id, value: Buffer.from(value) };
+  return { ...id, value: Buffer.from(basicAuth === undefined ? value : await accountOf(basicAuth, Buffer.from(value).toString())) };
+}
+
+/** Returns the line of a user for `basic_auth`. Throws `invalid_argument` if an ingress node could not use it. */
+async function accountOf(user: string, text: string): Promise<string> {
+  const { hash, truncates } = await import('bcryptjs');
+  const password = text.replace(/\r?\n$/, '');
+  if (!/^.+$/.test(password) || truncates(password))
+    throw new PhotonError('invalid_argument', 'the password must be one line of 1 to 72 bytes');
+  const line = `${user}:${await hash(password, 12)}`;
+  if (accountLine.test(line)) return `${line}\n`;
+  throw new PhotonError('invalid_argument', 'the user of --basic-auth is invalid', { expected: 'up to 64 letters, digits and ._@+-' });
 }
 
 function printVersions<V extends ListedVersion>(context: Context, all: V[], first: string[], cellsOf: (one: V) => string[]): void {

@@ -111,3 +111,36 @@ test('stack deploy --from --dry-run shows the services of the latest commit, and
   assert.match(context.printed.err, /waits for an operator's approval: shop-agent/);
   assert.deepEqual(await context.store.list(''), before);
 });
+
+test('a file that the repository lacks is refused before it is stored, and --no-env-file removes a stored one', async () => {
+  const { answered, context, git, source } = await bed();
+  await assert.rejects(ctl(context, ...from, '--env-file', '/home/anna/prod.env'), (error: PhotonError) =>
+    /the repository has no file \/home\/anna\/prod.env[^]*stack set-env shop/.test(error.explain()),
+  );
+  await assert.rejects(ctl(context, ...from, '-f', 'other.yaml'), /the repository has no file other.yaml/);
+  assert.equal(await source(), undefined);
+  git.push(url, { 'app/compose.yaml': '', 'prod.env': '' });
+  await answered(() => ctl(context, ...from, '--path', 'app', '--env-file', '../prod.env'), { state: 'failed' });
+  assert.deepEqual((await source())?.env_files, ['../prod.env']);
+  git.push(url, { 'app/compose.yaml': '' });
+  await assert.rejects(ctl(context, ...from), (error: PhotonError) => /--no-env-file/.test(error.explain()));
+  await answered(() => ctl(context, ...from, '--no-env-file'), { state: 'failed' });
+  assert.deepEqual((await source())?.env_files, []);
+  await assert.rejects(ctl(context, 'stack', 'deploy', 'shop', '--no-env-file'), /needs --from/);
+});
+
+test('a route to the only instance with a volume or a published port warns of downtime', async () => {
+  const { context, git } = await bed();
+  const routed = (name: string, more: string) =>
+    `${name}: { image: web, expose: [80], x-photoncloud: { routes: [{ host: ${name}.example.org }] }, ${more} }`;
+  const services = [
+    routed('a', 'volumes: ["a:/a"]'),
+    routed('b', 'ports: ["81:80"]'),
+    routed('c', ''),
+    'db: { image: db, volumes: ["db:/a"] }',
+  ];
+  git.imageVolumes = { web: [], db: [] };
+  git.push(url, { 'compose.yaml': `services: { ${services.join(', ')} }\nvolumes: { a: {}, db: {} }` });
+  assert.equal(await ctl(context, ...from, '--dry-run'), 0);
+  assert.deepEqual(context.printed.err.match(/\S+(?= has a short downtime)/g), ['shop-a', 'shop-b']);
+});

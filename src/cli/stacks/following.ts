@@ -6,7 +6,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { parseGitUrl } from '#model/stacks/git.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
-import type { CommitRequest } from '#plan/stacks/following.ts';
+import { type CommitRequest, pollEveryMs } from '#plan/stacks/following.ts';
 import { visible } from '#platform/terminal.ts';
 import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -36,12 +36,14 @@ export function gitOptions<Arguments extends unknown[], Options extends Record<s
       collect,
     )
     .option('--no-host', 'with --from: remove the routes of an earlier --host')
+    .option('--no-env-file', 'with --from: stop using the files of an earlier --env-file')
     .option('--token-file <file>', 'with --from: file with a token for HTTPS, or - for stdin')
     .option('--host-key <fingerprint>', 'with --from: the key that the SSH server must have, such as SHA256:…')
     .option('--new-key', 'with --from: replace the deploy key');
 }
 
-interface GitFlags extends ComposeFlags {
+interface GitFlags extends Omit<ComposeFlags, 'envFile'> {
+  envFile?: readonly string[] | false | undefined;
   ref?: string | undefined;
   path?: string | undefined;
   host?: string[] | false | undefined;
@@ -54,7 +56,9 @@ interface GitFlags extends ComposeFlags {
 }
 
 /** Throws `invalid_argument` if a flag needs `--from`. */
-export function refuseGitFlags({ host, hostKey, newKey, path, ref, tokenFile }: Partial<GitFlags>): void {
+export function refuseGitFlags<F extends Partial<GitFlags>>(flags: F): asserts flags is F & ComposeFlags {
+  const { envFile, host, hostKey, newKey, path, ref, tokenFile } = flags;
+  if (envFile === false) throw new PhotonError('invalid_argument', '--no-env-file needs --from URL');
   const [flag] =
     Object.entries({ host, 'host-key': hostKey, 'new-key': newKey, path, ref, 'token-file': tokenFile }).find(
       ([, value]) => value !== undefined,
@@ -76,7 +80,7 @@ export async function deployFrom(
   if (token === '') throw new PhotonError('invalid_argument', 'the token is empty', { where: tokenFile });
   const lists = {
     files: file?.slice(),
-    env_files: envFile?.slice(),
+    env_files: envFile === false ? [] : envFile?.slice(),
     profiles: profile?.slice(),
     routes: host === false ? [] : host?.map(parseHostFlag),
   };
@@ -91,6 +95,9 @@ export async function deployFrom(
     await terminal.ask('Press Enter when you have added the key. ');
     return connect({ ...input, newKey: false });
   });
+  terminal.err(
+    `The cluster looks for a new commit every ${pollEveryMs / 1000} s. To deploy each push at once: photoncloud-ctl stack webhook ${stack}\n`,
+  );
   return showCommit(context, stack, request, flags.wait);
 }
 
@@ -123,11 +130,12 @@ async function showCommit(context: Context, stack: string, request: CommitReques
   return code;
 }
 
-/** Prints why the latest commit is refused or waits, and its warnings. A viewer gets none. */
+/** Prints why the latest commit is refused or waits, and its warnings. A viewer only learns that there are some. */
 export async function printCommitNotes({ ops, terminal }: Context, stack: string): Promise<void> {
   const notes = await ops.commitNotes({ stack }).catch((thrown: unknown) => {
     const error = asPhotonError(thrown);
-    return error.code.endsWith('_denied') ? [] : [`could not read the notes of the commit: ${error.explain()}`];
+    if (error.code.endsWith('_denied')) return ['The commit has errors or notes, which only a deployer of the stack may read'];
+    return [`could not read the notes of the commit: ${error.explain()}`];
   });
   for (const note of notes) terminal.err(`${visible(note)}\n`);
 }
@@ -191,7 +199,8 @@ export function addFollowingCommands(stacks: Command): void {
     .run(async (context, stack, { rotate }) => {
       const webhook = await context.ops.stackWebhook({ stack, rotate });
       printText(context, webhook, ({ secret, url }) => `URL:    ${url}\nsecret: ${secret}\n`);
-      const advice = 'The git server must reach this address, and trust: photoncloud-ctl cert root. For a public one, set dashboard_host';
+      const advice = `The git server must reach this address, and trust the CA that this prints: photoncloud-ctl cert root
+For a URL with a public certificate, point a name at an ingress node that runs a controller, and add the line "dashboard_host: NAME" with: photoncloud-ctl edit cluster`;
       if (!webhook.is_dashboard_host) context.terminal.err(`${advice}\n`);
     });
   stacks.command('disconnect <stack>').run(async (context, stack) => {

@@ -138,14 +138,11 @@ async function list(context: Context): Promise<void> {
 
 async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
-  printResult(
-    context,
-    await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(progressContext(context).terminal, event)),
-    (states) => {
-      const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, one.image, one.reason ?? '']);
-      terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
-      printPublished(terminal, states);
-    },
-  );
+  const states = await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(progressContext(context).terminal, event));
   await printCommitNotes(context, stack);
+  printResult(context, states, () => {
+    const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, one.image, one.reason ?? '']);
+    terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
+    printPublished(terminal, states);
+  });
 }

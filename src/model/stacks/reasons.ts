@@ -65,7 +65,7 @@ export const stackReasons = {
   following_retries: row(
     { stack: 'text', problem: 'text' },
     ({ problem }) => `new commits are delayed: ${problem}`,
-    'nothing yet: the controller retries',
+    'the controller retries; if the cause does not end by itself, fix it',
     'notice',
   ),
   following_blocked: row(

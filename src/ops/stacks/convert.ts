@@ -13,6 +13,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { documentOf } from '#ops/store/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
+import { downtimeWarning } from '#plan/stacks/deploy.ts';
 import type { FindingEvent } from './events.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
@@ -53,6 +54,7 @@ export async function* convertRecords(
   const result = placed ? await parse(context, 'compose', bundle, { ...input, imageVolumes, ...placed }) : whole;
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (hasRefusedKey(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
+  if (place) for (const message of result.services.flatMap((one) => downtimeWarning(one) ?? [])) yield { type: 'warning', message };
   // Other names stay: a deployer could have pinned them in the running services.
   const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
   const services = result.services.map((service) => withBuiltImage(service, ids));

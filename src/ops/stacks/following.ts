@@ -161,6 +161,7 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
     throw new PhotonError(thrown.code, thrown.describe(), { next });
   });
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
+  await repository.checkFiles(commit, git);
   return { before, commit, git: { ...git, ref }, repository };
 }
 
@@ -192,8 +193,8 @@ async function ensureDeployKey(context: SecretsContext, stack: string, isNew: bo
   return key.public_key;
 }
 
-function describeSource(stack: string, { files, path, ref, routes, url }: GitSource): string {
-  const parts = [url, ...(path ? [`directory ${path}`] : []), ...(files ?? []), ...(routes ?? []).map(({ host }) => `host ${host}`)];
+function describeSource(stack: string, { env_files = [], files = [], path, ref, routes = [], url }: GitSource): string {
+  const parts = [url, ...(path ? [`directory ${path}`] : []), ...files, ...env_files, ...routes.map(({ host }) => `host ${host}`)];
   return `${stack} follows ${ref} of ${parts.join(', ')}`;
 }
 

@@ -7,6 +7,7 @@ import { type GitQuestion, mostContent } from '#api/git-protocol.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { GitSource } from '#model/core/generated.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import {
@@ -104,6 +105,24 @@ export class Repository {
       throw new PhotonError('invalid_argument', `the repository has no directory ${path}; nothing was written`, {
         next: 'Name the directory of the compose file with --path, and the file itself with -f',
       });
+  }
+
+  /** Throws `invalid_argument` unless a commit has the compose files and the files with variables that a source names. */
+  async checkFiles(
+    commit: string,
+    { env_files = [], files = [], path = '.' }: Pick<GitSource, 'env_files' | 'files' | 'path'>,
+  ): Promise<void> {
+    const directory = directoryOf(path);
+    for (const name of [...files, ...env_files]) {
+      const file = normalizePath(name.startsWith('/') ? name : `${directory}/${name}`);
+      const found = isWithin(file, repositoryRoot) && ownField(await this.#ask({ type: 'files', commit, paths: [file] }), file);
+      if (isFile(found) && found.kind === 'file') continue;
+      throw new PhotonError('invalid_argument', `the repository has no file ${name}; nothing was written`, {
+        next: files.includes(name)
+          ? 'With --from, -f names a file in the repository. Commit and push it, or name another one'
+          : `With --from, --env-file names a file in the repository. Use --no-env-file, and store each value with: photoncloud-ctl stack set-env ${this.#source.stack} NAME`,
+      });
+    }
   }
 
   /** Collects the bundle of a commit. As with local files, its conversion reports the problems of the compose files. */

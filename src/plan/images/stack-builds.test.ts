@@ -8,6 +8,7 @@ import {
   describeLimits,
   diskShortage,
   isRegistryOutage,
+  registryHostsIn,
   registryWordsOf,
   stackBuildLimits,
 } from './stack-builds.ts';
@@ -105,4 +106,18 @@ test('a full disk counts against a build only if its files are known to have use
   const start = { cacheBytes: 30, roomBytes: 100 };
   const verdicts = [81, 80, undefined].map((ownBytes) => hasFilledDisk(start, ownBytes));
   assert.deepEqual([...verdicts, hasFilledDisk({ ...start, cacheBytes: undefined }, 200)], [true, false, false, false]);
+});
+
+test('a build gets the names of /etc/hosts with their first address, but no local address and no service', () => {
+  const lines = [
+    '127.0.1.1 own.example',
+    '0.0.0.0 blocked.example',
+    '169.254.169.254 metadata',
+    '# 10.0.0.1 old.example',
+    'fd00::5 registry.example',
+    ' 10.0.0.5\tregistry.example registry # mirror',
+    '10.0.0.6 registry.example a:b shop-db.mesh',
+    'nonsense name',
+  ];
+  assert.deepEqual(registryHostsIn(lines.join('\n')), { 'registry.example': '10.0.0.5', registry: '10.0.0.5' });
 });

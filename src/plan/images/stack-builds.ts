@@ -7,6 +7,7 @@ import { isWithin, normalizePath } from '#model/core/path.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { buildLimits } from './build-container.ts';
 import { reservedSpace } from './pushes.ts';
+import { isLocalAddress } from './registry-addresses.ts';
 
 /** A checked call of `docker build`. Its paths are in the repository. */
 export interface CheckedBuild {
@@ -102,6 +103,19 @@ export function registryWordsOf(dockerfile: string, { args, flags }: CheckedBuil
   const images = args.flatMap(([, value]) => (isImage(value) && /^[\w-]+\.[\w.-]+(:\d+)?(\/|$)/.test(value) ? value : []));
   const words = [...lines, ...images, ...flags].flatMap((text) => text.split(/:-|[\s="'/,{}]/));
   return [...new Set(['docker.io', ...words.filter((word) => /\.|:\d{3,5}$/.test(word))])];
+}
+
+/**
+ * Returns the names of a machine's /etc/hosts by which the daemon of a build finds registries, each with its first IPv4 address. Local
+ * addresses are left out: on the loopback of a build, its own steps would get the login. So are the services of the cluster.
+ */
+export function registryHostsIn(hostsFile: string): Record<string, string> {
+  const entries = hostsFile.split('\n').flatMap((line) => {
+    const [address = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/);
+    if (address.includes(':') || isLocalAddress(address)) return [];
+    return names.filter((name) => /^\w[\w.-]*$/.test(name) && !name.endsWith('.mesh')).map((name) => [name, address] as const);
+  });
+  return Object.fromEntries(entries.reverse());
 }
 
 /** Checks whether the last line of a failed build says that the registry of a base image is unreachable or overloaded. */

@@ -1,5 +1,7 @@
 // Decides what `stack deploy` does besides writing records: which records are left over, and which jobs must run.
 // Guarantees: pure. Nothing of another stack is changed, and a service that stays as it is keeps its policies.
+import { machinePortsOf } from '#model/network/publish.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { streamsOf } from '#model/ingress/routes.ts';
@@ -69,4 +71,13 @@ export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | unde
   const last = lastRun(runs);
   const isCurrent = last?.revision === undefined || last.revision === revisionOf(job);
   return isCurrent && last?.state !== 'failed' && last?.state !== 'stopped' ? last : undefined;
+}
+
+/** Returns a warning if the routes of a service are down during each update, because its only instance must stop first. */
+export function downtimeWarning({ mode, name, replicas = 1, routes = [], run }: Service): string | undefined {
+  if (routes.length === 0 || replicas !== 1 || mode === 'global') return undefined;
+  const hasData = dataVolumes(run).length > 0 || run?.volume_paths !== undefined;
+  if (!hasData && machinePortsOf(run).length === 0) return undefined;
+  const why = hasData ? 'write to its volume' : 'publish its port';
+  return `${name} has a short downtime at each update, because only one instance can ${why}. See: photoncloud-ctl explain zero-downtime`;
 }

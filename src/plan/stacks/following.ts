@@ -157,5 +157,8 @@ export function commitProgress(followed: Followed | undefined, { commit, request
   if (state === 'failed') return { state: 'failed', text: `${name} has failed: ${message}` };
   if (state === 'needs_grant' && attempt.stack_revision !== revision) return { state: 'waiting', text: 'waiting for a controller' };
   if (state === 'needs_grant') return { state: 'failed', text: `${name} waits for an operator: ${message}` };
+  // The log of each retry would only repeat the first one.
+  if (state === 'building' && retry?.code === 'image_missing')
+    return { state: 'failed', text: `${name}: ${retry.message}; the controller retries` };
   return { state: retry?.is_lasting ? 'failed' : 'waiting', text: `${name}: ${state}${retry ? `; retrying: ${retry.message}` : ''}` };
 }

@@ -123,7 +123,10 @@ export const appTexts: CommandTexts = {
   'secret set': {
     summary: 'create or change a secret, and update its services',
     text: 'Create or change a secret, and update the services that use it. Without --generate or --from-file, the command asks for the value.',
-    examples: { 'Rotate a key': 'secret set api_key --stack shop --from-file new-key.txt --wait' },
+    examples: {
+      'Rotate a key': 'secret set api_key --stack shop --from-file new-key.txt --wait',
+      'Set the password for a route with `basic_auth: testers`': 'secret set testers --stack staging --basic-auth anna',
+    },
   },
   'secret list': {
     summary: 'list the secrets, and the services that use them',

@@ -12,12 +12,13 @@ export const stackTexts: CommandTexts = {
   },
   'stack deploy': {
     summary: 'create or update a stack from compose files or from git',
-    text: 'Create or update the services of a stack, like `docker compose up -d`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update.\nHealth checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
+    text: 'Create or update the services of a stack, like `docker compose up -d`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `stack set-env`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
     examples: {
       'Deploy, and wait until all services are ready': 'stack deploy shop --wait',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
       'Build the images on this machine first': 'stack deploy shop --build --wait',
       'Deploy each new commit of a git repository': 'stack deploy shop --from https://git.example.org/shop.git --host shop.example.org',
+      'Run a branch as a staging copy; see `explain staging`': 'stack deploy staging --from https://git.example.org/shop.git --ref staging',
       'Migrate a running project of Docker Compose, with its data': 'stack deploy shop --take-over',
     },
     guides: ['compose', 'git', 'take-over'],
@@ -125,7 +126,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack webhook': {
     summary: 'print the URL and secret for a git webhook',
-    text: 'Print the URL and the secret for a webhook of GitHub, GitLab or Gitea, so that each push is deployed at once.',
+    text: 'Print the URL and the secret for a webhook of GitHub, GitLab or Gitea, so that each push is deployed at once. Without a webhook, the cluster looks for a new commit every minute.\nFor a URL with a public certificate, add the line `dashboard_host: NAME` with `edit cluster`. The name must point at an ingress node that runs a controller.',
     examples: { 'Print them': 'stack webhook shop' },
     guides: ['git'],
   },

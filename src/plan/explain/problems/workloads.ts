@@ -190,12 +190,15 @@ export function takeoverProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
 /** Finds what keeps stacks from running the latest commit of their repository. */
 export function followingProblems({ all }: ProblemFacts): ClusterProblem[] {
   const statuses = byId(all, 'stack-status');
-  return validRecordsOf(all, 'stack').flatMap(({ source, stack }) =>
-    (source?.git ? followingObstacles(stack, source.git, statuses.get(stack)) : []).map((one) => ({
-      ...clusterProblemOf(`stack/${stack}`, one),
-      stack,
-    })),
-  );
+  return validRecordsOf(all, 'stack').flatMap(({ source, stack }) => {
+    const status = statuses.get(stack);
+    const { message, notes_version: notes, retry } = status?.attempt ?? {};
+    return (source?.git ? followingObstacles(stack, source.git, status) : []).map((one) => {
+      const hasNotes = notes !== undefined && [message, retry?.message].some((text) => text && one.message.endsWith(text));
+      const hint = hasNotes ? `; a deployer sees the details with: photoncloud-ctl stack status ${stack}` : '';
+      return { ...clusterProblemOf(`stack/${stack}`, { ...one, message: one.message + hint }), stack };
+    });
+  });
 }
 
 /** Finds the moves of data that have failed. */

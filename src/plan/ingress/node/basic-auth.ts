@@ -13,7 +13,7 @@ export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;
 type Check = { handler: object } | { problem: string };
 
 /** Each step of the cost doubles the time for a password, which all routes of the node share. 14 is Caddy's own default. */
-const accountLine = /^([A-Za-z0-9._@+-]{1,64}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$/;
+export const accountLine = /^([A-Za-z0-9._@+-]{1,64}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$/;
 const mostAccounts = 100;
 
 function checkOf(id: string, text: string): Check {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
+import { type IncomingMessage, ServerResponse } from 'node:http';
 import { Agent, request } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { after, afterEach, before, describe, test, type TestContext } from 'node:test';
@@ -276,6 +276,8 @@ describe('users', () => {
     const session = await addUser('fay', { role: 'admin' });
     const [key, transact] = [keyOf('demo', 'user', 'fay'), api.store.transact.bind(api.store)];
     const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
+    // The periodic check would close the connection if it ran after the demotion. The transaction must refuse without it.
+    t.mock.method(ServerResponse.prototype, 'destroy', () => undefined);
     for (const [operation, input, written] of [
       ['setUserRoles', { name: 'fay', roles: admin }, key],
       ['createApiToken', { role: 'admin', ttlMs: 60_000 }, prefixOf('demo', 'credential', 'token')],

@@ -10,6 +10,7 @@ import { pausedError, restartService } from '#ops/apps/rollouts.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
+import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
@@ -111,7 +112,7 @@ export async function* restartStack(context: OpContext, part: StackPart): AsyncG
     if (updateSettingsOf(service).paused) throw pausedError(service.name);
     await checkGranted(context, service);
   }
-  return await inOrder(services, async (service) => {
+  return await inOrder(inDependencyOrder(services, (one) => one).flat(), async (service) => {
     const { name, stopped } = service;
     if (awaitedOf(service) === 'schedule') return start(context, name);
     const restarted = await restartService(context, { service: name, keepsPin: true });

@@ -17,7 +17,7 @@ import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { noteFailedBases } from '#ops/write/stalled-rollouts.ts';
 import { refuseTakenRoutes } from '#ops/write/warnings.ts';
 import { changedValues } from '#ops/secrets/changed-values.ts';
-import { planChanges, writeChanges } from '#ops/write/write.ts';
+import { planChanges, stagesOf, writeChanges } from '#ops/write/write.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { refuseRenames } from '#ops/write/database-guards.ts';
 import { type Provision, planDatabases } from '#ops/databases/provide.ts';
@@ -553,7 +553,10 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
   }
 }
 
-/** Writes the changes. Jobs start before the services that wait for them change, or these would start after a run of the old revision. */
+/**
+ * Writes the changes. A job starts after its dependencies have changed, or it would run against the old ones. It starts before the services
+ * that wait for it change, or these would start after a run of the old revision.
+ */
 async function* write(
   context: OpContext,
   changes: readonly Change[],
@@ -570,14 +573,26 @@ async function* write(
     if (others.length > 0) yield { type: 'warning', message };
     return first;
   }
-  const runs: Written[] = [];
-  for (const job of servicesOf(changes.filter(isRun))) {
-    const run = await ensureRun(context, job);
-    runs.push(run);
-    yield { type: 'written', records: [run] };
+  const [runs, last]: [Written[], Written[]] = [[], []];
+  const stages = stagesOf(changes.filter(isService));
+  for (const stage of stages) {
+    for (const job of servicesOf(stage.filter(isRun))) {
+      const run = await ensureRun(context, job);
+      runs.push(run);
+      yield { type: 'written', records: [run] };
+    }
+    const records = await writeChanges(
+      context,
+      stage.filter((change) => !isFirst(change)),
+      consent,
+      grants,
+    );
+    last.push(...records);
+    yield { type: 'written', records };
+    if (isComplete(records) || stage === stages.at(-1)) continue;
+    yield { type: 'warning', message: 'The services and jobs that depend on others were not deployed; to continue, deploy again' };
+    break;
   }
-  const last = await writeChanges(context, others, consent, grants);
-  yield { type: 'written', records: last };
   return [...first, ...last, ...runs];
 }
 

@@ -10,6 +10,7 @@ import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
+import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from './grants.ts';
@@ -195,7 +196,8 @@ export async function writeChanges(
     };
     // Writing an instance grants its port for the service as it is stored then.
     const { first = [], last = [] } = Object.groupBy(open, ({ manifest }) => (manifest.kind === 'instance' ? 'last' : 'first'));
-    const settled = [...(await Promise.all(first.map(writeOne))), ...(await Promise.all(last.map(writeOne)))];
+    const settled: Awaited<ReturnType<typeof writeOne>>[] = [];
+    for (const stage of [...stagesOf(first), last]) settled.push(...(await Promise.all(stage.map(writeOne))));
     open = [];
     for (const { manifest, next } of settled) {
       if ('verdict' in next) open.push(next);
@@ -210,6 +212,11 @@ export async function writeChanges(
     });
   }
   return [...changes.flatMap((change) => results.get(change.manifest) ?? []), ...granted];
+}
+
+/** Splits changes into the stages of their writes. A service that was written before its dependency would start against the old one. */
+export function stagesOf(changes: readonly Change[]): Change[][] {
+  return inDependencyOrder(changes, ({ manifest, record }) => (manifest.kind === 'service' ? (record as Service) : undefined));
 }
 
 function writtenGrant({ after, service, write: { expect, key } }: GrantChange, revision: number): Written {

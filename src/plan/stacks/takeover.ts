@@ -1,6 +1,6 @@
 // Decides which containers of Docker Compose a stack replaces, and what its services keep of them. Pure.
 // Guarantees: each service gets the image and ports of its container, and all data to which that can write. Otherwise it is refused.
-import { dependenciesOf } from '#model/apps/defaults.ts';
+import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Node, Service, Takeover, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -211,7 +211,7 @@ export function planTakeover(
   { stack, timeoutMs }: { stack: string; timeoutMs: number },
   services: readonly Service[],
 ): PlannedTakeover {
-  const stages = stagesByService(services);
+  const stages = new Map(inDependencyOrder(services, (one) => one).flatMap((stage, at) => stage.map(({ name }) => [name, at] as const)));
   const entryOf = ({ id, image_id: image, is_running, name, record, restart }: Replaced): OldContainer => {
     // After `stack delete`, only the last record has the state from before.
     const before = name.endsWith(takenOverSuffix) ? last.record?.containers.find((one) => one.id === id) : undefined;
@@ -238,16 +238,6 @@ export function planTakeover(
       phase: 'preparing',
     },
   };
-}
-
-/** Numbers the services so that each has a higher number than those that it depends on, unless they form a cycle. */
-function stagesByService(services: readonly Service[]): Map<string, number> {
-  let stages = new Map<string, number>();
-  for (let left = services.length; left > 0; left--) {
-    const known = stages;
-    stages = new Map(services.map((one) => [one.name, Math.max(0, ...dependenciesOf(one).map((name) => (known.get(name) ?? -1) + 1))]));
-  }
-  return stages;
 }
 
 /** Returns what the old containers would not match, or disturb, if they started again. `services`, `volumes`: those of the cluster. */

@@ -179,3 +179,58 @@ test('a dependency cycle is found exactly if there is one, and the path is corre
     }),
   );
 });
+
+/** A cluster with a ready `db` and a `web` that depends on it. Later instances of `db` do not become ready by themselves. */
+function withDatabase(): ModelCluster {
+  const cluster = twoNodes();
+  cluster.put('service', serviceOf('db'));
+  cluster.put('service', serviceOf('web', { after: ['db'] }));
+  cluster.settle();
+  cluster.becomesReady = ({ service }) => service !== 'db';
+  return cluster;
+}
+
+const imagesOf = (cluster: ModelCluster, service: string) => cluster.assignments(service).map(({ run }) => run?.image);
+
+for (const order of ['start-first', 'stop-first'] as const)
+  test(`a job and a rollout wait for the revision that their dependency rolls out with ${order}, even before its status has it`, () => {
+    const cluster = withDatabase();
+    const before = imagesOf(cluster, 'web');
+    cluster.put('service', serviceOf('db', { run: { image: 'db:2' }, update: { order } }));
+    cluster.put('service', serviceOf('web', { after: ['db'], run: { image: 'web:2' } }));
+    cluster.put('service', { name: 'migrate', kind: 'job', ports: {}, protocol: 'tcp', after: ['db'], run: { image: 'web:2' } });
+    cluster.put('job-run', { service: 'migrate', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z' }, 'migrate', 'r');
+    const hasBegun = (): boolean => cluster.tables.jobRuns.get('migrate')?.get('r')?.record.revision !== undefined;
+    const first = cluster.plan().blocked.find(({ key }) => key.endsWith('/web'));
+    assert.equal(first?.message, 'waits for db: its new revision is not ready yet');
+    cluster.settle();
+    assert.deepEqual([imagesOf(cluster, 'web'), hasBegun()], [before, false]);
+    cluster.becomesReady = () => true;
+    cluster.runAgents();
+    cluster.settle();
+    assert.deepEqual([imagesOf(cluster, 'web'), hasBegun()], [['web:2'], true]);
+  });
+
+test('a missing replica does not wait for the rollout of a dependency that still serves', () => {
+  const cluster = withDatabase();
+  cluster.put('service', serviceOf('db', { run: { image: 'db:2' } }));
+  cluster.settle();
+  cluster.put('service', serviceOf('web', { after: ['db'], replicas: 2 }));
+  cluster.settle();
+  assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.status('web')?.ready], ['progressing', 2]);
+});
+
+for (const [state, update] of [
+  ['paused', { paused: true }],
+  ['failed', { deadline_s: 30 }],
+  ['rolled_back', { deadline_s: 30, auto_rollback: true }],
+] as const)
+  test(`a dependency whose rollout is ${state} delays no other rollout`, () => {
+    const cluster = withDatabase();
+    cluster.put('service', serviceOf('db', { run: { image: 'db:2' }, update }));
+    cluster.put('service', serviceOf('web', { after: ['db'], run: { image: 'web:2' } }));
+    cluster.settle();
+    cluster.pass(31);
+    cluster.settle();
+    assert.deepEqual([cluster.status('db')?.rollout?.state, imagesOf(cluster, 'web')], [state, ['web:2']]);
+  });

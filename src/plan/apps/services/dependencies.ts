@@ -1,25 +1,60 @@
 // `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
-import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/apps/defaults.ts';
-import type { JobRun, Run, Service } from '#model/core/generated.ts';
+// A job, or a rollout, waits for the revision that a dependency is rolling out. Replacing a lost instance does not, and nothing waits for
+// a rollout that is paused or has failed.
+import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
+import type { JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { isUpgradeJobName } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { isReady } from '#plan/apps/instances/instance-views.ts';
+import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 
 /** Returns the services that new instances wait for, and why; undefined if an instance may start. */
-export function dependencyWait(context: PlanContext, service: Dependent): Explained<'waiting_for_dependency'> | undefined {
+export function dependencyWait(context: PlanContext, service: Service): Explained<'waiting_for_dependency'> | undefined {
+  const { tables } = context.snapshot;
+  const awaitsRollouts = (): boolean => service.kind === 'job' || comingRevision(tables, service.name) !== undefined;
   const waits = dependenciesOf(service).flatMap((name) => {
-    const target = name === service.run?.join?.service ? context.snapshot.tables.services.get(name)?.record : undefined;
+    const target = name === service.run?.join?.service ? tables.services.get(name)?.record : undefined;
     if (target && target.stack !== service.stack) return [{ name, problem: `${name}: it belongs to another stack, so it can't be joined` }];
-    const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started');
+    const revision = awaitsRollouts() ? comingRevision(tables, name) : undefined;
+    const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started', revision);
     return problem === undefined ? [] : [{ name, problem }];
   });
   if (waits.length === 0) return undefined;
   return explain('waiting_for_dependency', { services: waits.map(({ name }) => name), problems: waits.map(({ problem }) => problem) });
+}
+
+/** Returns the revision that a service is rolling out or building, even if its status does not show that yet. */
+function comingRevision(tables: ClusterTables, name: string): string | undefined {
+  const entry = tables.services.get(name);
+  if (!entry?.record.run || entry.record.kind === 'job') return undefined;
+  const revision = requestedIn(tables, entry.record);
+  const status = tables.statuses.get(name)?.record;
+  if (status?.rollout?.revision !== revision) return revision;
+  const { blocked, conditions, observed_mod_revision: observed, rollout } = status;
+  if (rollout.state === 'complete') return undefined;
+  // An edit may resume or retry the rollout.
+  if (rollout.state === 'progressing' || observed < entry.modRevision) return revision;
+  return [...blocked.map(({ reason }) => reason), ...conditions.map(({ type }) => type)].includes('image_building') ? revision : undefined;
+}
+
+/** Splits items into stages, so that each service comes after those that it depends on. Items that are no services come first. */
+export function inDependencyOrder<T>(items: readonly T[], serviceOf: (item: T) => Service | undefined): T[][] {
+  const stages: T[][] = [];
+  for (let left = [...items]; left.length > 0; ) {
+    const names = new Set(left.map((item) => serviceOf(item)?.name));
+    const waits = (item: T): boolean => dependenciesOf(serviceOf(item) ?? {}).some((name) => names.has(name));
+    const free = left.filter((item) => !waits(item));
+    // The services of a cycle have no order.
+    if (free.length === 0) return [...stages, left];
+    stages.push(free);
+    left = left.filter(waits);
+  }
+  return stages;
 }
 
 /** Returns the jobs of an upgrade that use a volume of `run`, or are about to, even deleted ones: each runs a database server of its own. */
@@ -40,36 +75,42 @@ export function upgradeWait({ snapshot: { tables } }: PlanContext, { name, stack
   return explain('waiting_for_dependency', { services: jobs, problems: jobs.map((job) => `${job}: it uses the same volume`) });
 }
 
-function waitFor(context: PlanContext, name: string, until: 'ready' | 'started'): string | undefined {
+/** With `revision`, only its instances count. */
+function waitFor(context: PlanContext, name: string, until: 'ready' | 'started', revision: string | undefined): string | undefined {
   const { isPartial, tables } = context.snapshot;
   const entry = tables.services.get(name);
   const broken = context.invalid.services.has(name);
   if (!entry && !broken) return isPartial ? undefined : `${name}: there is no such service`;
   // The instances and runs of a service count even if its record is broken.
-  if (until === 'ready' ? hasReady(context, name) : hasStarted(context, name)) return undefined;
+  const all = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
+  const isMetBy = (some: ServiceInstance[]): boolean => hasReady(context, some) || (until === 'started' && hasStarted(context, name, some));
+  if (isMetBy(all)) {
+    if (revision === undefined || isMetBy(all.filter((one) => (one.revision ?? revision) === revision))) return undefined;
+    return `${name}: its new revision ${until === 'ready' ? 'is not ready' : 'has not started'} yet`;
+  }
   const isJob = entry ? entry.record.kind === 'job' : (tables.jobRuns.get(name)?.size ?? 0) > 0;
   const wait = isJob ? jobWait(tables, name) : `${name}: ${until === 'ready' ? 'it has no ready instance' : 'its app has not started'}`;
   return wait !== undefined && broken ? `${wait}, and its record is invalid` : wait;
 }
 
-function hasReady(context: PlanContext, name: string): boolean {
-  for (const { record } of context.snapshot.tables.instances.get(name)?.values() ?? []) {
+function hasReady(context: PlanContext, instances: readonly ServiceInstance[]): boolean {
+  for (const record of instances) {
     if (record.job !== undefined || desiredOf(record) !== 'running') continue;
     if (record.state === 'completed' || isReady(record, context.nodes.get(record.node_id))) return true;
   }
   return false;
 }
 
-/** Checks whether an app of a service has started, even if it has exited since. A registered app has started if it is ready. */
-function hasStarted(context: PlanContext, name: string): boolean {
-  const { instances, jobRuns } = context.snapshot.tables;
-  for (const { record } of instances.get(name)?.values() ?? []) {
+/** Checks whether an app of a service has started, even if it has exited since. */
+function hasStarted(context: PlanContext, name: string, instances: readonly ServiceInstance[]): boolean {
+  const { jobRuns } = context.snapshot.tables;
+  for (const record of instances) {
     // As with Docker Compose, `post_start` is part of the start.
     if (record.reason_code === 'post_start' || record.reason_code === 'post_start_failed') continue;
     if (record.started && desiredOf(record) === 'running' && !isAbsent(context.nodes.get(record.node_id))) return true;
   }
   const { tasks = [] } = lastRun([...(jobRuns.get(name)?.values() ?? [])].map(({ record }) => record)) ?? {};
-  return tasks.some(({ exit_code: code }) => code !== undefined) || hasReady(context, name);
+  return tasks.some(({ exit_code: code }) => code !== undefined);
 }
 
 function jobWait(tables: ClusterTables, name: string): string | undefined {

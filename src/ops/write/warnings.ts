@@ -20,6 +20,7 @@ import { editCommand } from '#model/core/commands.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts';
 import { cycleOf } from '#plan/apps/services/dependencies.ts';
+import { passwordWarnings } from '#plan/databases/passwords.ts';
 import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
@@ -309,6 +310,7 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
 async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const [before, after] = [base as Service | undefined, record as Service];
+  notes.push(...passwordWarnings(before, after));
   const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [string[], string[]];
   const hadImageVolumes = before?.run?.image_volumes !== undefined;
   if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;

@@ -1,0 +1,44 @@
+// Warns of a change of a password that a database image reads only when it creates its data. Pure.
+import type { Run, Service } from '#model/core/generated.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
+import { holdsDatabase } from '#plan/volumes/database-detection.ts';
+import { isOfDatabase } from './records.ts';
+
+const sql = (client: string, accounts: string) => (service: string) =>
+  `photoncloud-ctl exec ${service} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
+const [ofRoot, ofUser] = ["IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';", "NAME IDENTIFIED BY 'NEW';"];
+
+/** How to change each password in the database. The images of MariaDB also read the variables of MySQL. */
+const steps: Readonly<Record<string, (service: string) => string>> = {
+  POSTGRES_PASSWORD: (service) => `photoncloud-ctl exec ${service} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
+  MARIADB_ROOT_PASSWORD: sql('mariadb', ofRoot),
+  MARIADB_PASSWORD: sql('mariadb', ofUser),
+  MYSQL_ROOT_PASSWORD: sql('mysql', ofRoot),
+  MYSQL_PASSWORD: sql('mysql', ofUser),
+  MONGO_INITDB_ROOT_PASSWORD: (service) =>
+    `photoncloud-ctl exec ${service} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
+};
+
+/** Returns a text that changes with the value of an environment variable. With `NAME_FILE`, that is any secret file named like a password. */
+function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | undefined {
+  const valueOf = (variable: string): string | undefined =>
+    env[variable] ?? secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
+  if (valueOf(`${name}_FILE`) === undefined) return valueOf(name);
+  // The path itself may be encrypted.
+  const files = secrets.filter((use) => !use.env && !use.variables && /pass|pw|root/i.test(`${use.name} ${use.target}`));
+  return files.map(({ version }) => version).join();
+}
+
+/** Returns a warning for each password that the change gives a database server whose data keeps the old one. */
+export function passwordWarnings(before: Service | undefined, after: Service): string[] {
+  const [had, has] = [before?.run, after.run];
+  if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
+  const [old, next] = [had, has].map((run) => dataVolumes(run).map(({ source }) => source)) as [string[], string[]];
+  if (next.length > 0 ? !next.some((source) => old.includes(source)) : old.length > 0) return [];
+  return Object.entries(steps).flatMap(([name, step]) => {
+    const value = fingerprintOf(has, name);
+    if (value === undefined || value === fingerprintOf(had, name)) return [];
+    const command = /mariadb/.test(has.image ?? '') ? step(after.name).replace(' mysql -u', ' mariadb -u') : step(after.name);
+    return `a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: photoncloud-ctl explain database-password)`;
+  });
+}

@@ -80,6 +80,11 @@ export function durationFlag<Usage extends string>(usage: Usage, description: st
   return new Option(usage, description).argParser(parse).default(parse(byDefault), JSON.stringify(byDefault));
 }
 
+/** Returns the option `--wait [timeout]` of a command that waits even without it. */
+export function timeoutFlag(description: string, byDefault: string) {
+  return durationFlag('--wait [timeout]', description, byDefault).preset(byDefault);
+}
+
 /** Parses the value of an option that counts something. */
 export function positiveNumber(value: string): number {
   if (!/^[1-9][0-9]{0,8}$/.test(value)) throw new InvalidArgumentError('Expected a whole number from 1.');

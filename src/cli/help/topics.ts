@@ -148,7 +148,7 @@ x-photoncloud:
   routes: {
     summary: 'domains, HTTPS, redirects and basic authentication',
     aliases: ['route', 'domain', 'domains', 'https', 'reverse-proxy', 'redirect'],
-    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`.",
+    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`; for your own certificate, `tls --help`. A route in the compose file replaces that of `--host` for the same name.",
     compose: web(`expose: [8080]
 x-photoncloud:
   routes:
@@ -209,14 +209,27 @@ access: allow`,
   'rolling-update': {
     summary: 'zero-downtime deployments, canaries, automatic rollback',
     aliases: ['zero-downtime', 'canary', 'update', 'rollback'],
-    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. To avoid that, keep its files in a database or in object storage, and use `expose` with a route instead of `ports`. With `canary: 1`, an update waits for `rollout promote`.',
+    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. To avoid that, keep its files in a database or in object storage, and use `expose` with a route instead of `ports`. With `canary: 1`, an update waits for `rollout promote`. A stack that follows a git repository rolls back by itself if an app keeps crashing, which takes a minute or two; other updates only with `auto_rollback`.',
     compose: web(`expose: [8080]
 x-photoncloud:
   health: { type: http, path: /healthz }
   update: { auto_rollback: true, deadline_s: 300 }`),
-    examples: { 'Roll back by hand': 'rollout undo shop-web' },
+    examples: { 'Roll back a stack by hand': 'stack rollback shop', 'Roll back one service': 'rollout undo shop-web' },
     fields: ['service.update'],
     guides: ['rollouts', 'canary'],
+  },
+  'database-password': {
+    summary: 'change or rotate a leaked database password',
+    aliases: ['rotate-password', 'leaked-password'],
+    text: 'PostgreSQL, MariaDB, MySQL and MongoDB read POSTGRES_PASSWORD and its equivalents only when they create their data. So change the password in the database first: with \\password in psql, ALTER USER in MariaDB and MySQL, or db.changeUserPassword in mongosh. Then change the variable at once, because the app cannot connect in between. For a server from `db create`, `db rotate` does all of this.',
+    compose:
+      'services:\n  db:\n    image: postgres:18\n    environment: { POSTGRES_USER: shop, POSTGRES_PASSWORD: "${DB_PASSWORD:-example}" }',
+    examples: {
+      'Open psql, and type \\password': 'exec shop-db psql -U shop',
+      'Give the stack the same password': 'stack set-env shop DB_PASSWORD --wait',
+      'If a migration has failed in between, run it again': 'job run shop-migrate',
+    },
+    guides: ['secrets'],
   },
   'image-updates': {
     summary: 'deploy new images of a tag automatically',

@@ -22,10 +22,10 @@ export function addJobCommands(program: Command): void {
     .command('run')
     .addArgument(idArgument('service', '<job>'))
     .option('--detach', 'do not wait', false)
-    .option('--wait <timeout>', 'stop waiting after this time, with exit code 3; no limit by default', (text) =>
+    .option('--wait [timeout]', 'stop waiting after this time, with exit code 3; no limit by default', (text) =>
       parseDuration(text, '--wait'),
     )
-    .runOnService((context, name, { detach, wait }) => start(context, name, detach, wait));
+    .runOnService((context, name, { detach, wait }) => start(context, name, detach, wait === true ? undefined : wait));
   job
     .command('list')
     .addArgument(idArgument('service', '[job]'))

@@ -3,7 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
 import type { EnabledNetwork } from '#ops/network/wireguard.ts';
-import { durationFlag } from '#cli/core/command.ts';
+import { timeoutFlag } from '#cli/core/command.ts';
 import { printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
@@ -15,7 +15,7 @@ export function addNetworkCommands(program: Command): void {
     .command('network')
     .command('enable')
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
-    .addOption(durationFlag('--wait <timeout>', 'how long to wait for the nodes', '1m'))
+    .addOption(timeoutFlag('how long to wait for the nodes', '1m'))
     .run(async (context, { wait: timeoutMs, wireguardRange: range }) => {
       const enabled = await context.ops.enableNetwork({ range });
       printText(context, enabled, () => textOf(enabled));

@@ -6,7 +6,7 @@ import type { NodeDeleted, NodeLeft } from '#ops/nodes/delete.ts';
 import type { DrainStarted } from '#ops/nodes/intent.ts';
 import type { InputOf } from '#ops/types.ts';
 import type { WaitEvent } from '#ops/store/wait-rows.ts';
-import { durationFlag, idArgument, waitFlag } from '#cli/core/command.ts';
+import { timeoutFlag, idArgument, waitFlag } from '#cli/core/command.ts';
 import { get } from '#cli/records/get.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/moves/volume-move.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -53,7 +53,7 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
   addRebootCommand(parent);
   addUpdateOsCommand(parent);
   command('leave')
-    .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
+    .addOption(timeoutFlag('how long to wait until it is empty', '5m'))
     .run((context, node, { wait }) => leave(context, node, wait));
   command('delete')
     .option('--force', 'even if its agent is running, or it has instances, data or the only controller', false)

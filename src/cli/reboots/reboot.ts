@@ -3,7 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
-import { durationFlag, yesFlag } from '#cli/core/command.ts';
+import { timeoutFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
@@ -42,7 +42,7 @@ function addRunCommand(parent: Command, verb: Verb, own: { all: string; dryRun: 
   command
     .option('--dry-run', own.dryRun, false)
     .addOption(yesFlag('accept the downtime of services without asking'))
-    .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', own.wait))
+    .addOption(timeoutFlag('how long to wait for each machine', own.wait))
     .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
     .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
     .run((context, names, flags) => run(context, verb, names, flags));

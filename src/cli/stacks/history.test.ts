@@ -5,9 +5,12 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import tar from 'tar-stream';
+import { revisionOf } from '#model/apps/revision.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { stackUrls } from '#ops/stacks/urls.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
-import { keyOf } from '#model/core/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { deploymentsSecret } from '#model/secrets/secrets.ts';
 import { editStack, readStackFile } from '#ops/stacks/redeploy.ts';
 import { changeStackRecord, type Content, encodeContent, readContent } from '#ops/stacks/record.ts';
@@ -43,6 +46,59 @@ test('the history has who, when and from where, keeps 20 deployments with their 
   await expect(stack(['rollback', '--to', '4']), 0, /rolls back to deployment 4\n/);
   assert.equal((await service()).run?.image, 'localhost/web:4');
   await expect(stack(['history']), 0, /\n24 .* rollback to deployment 4 +web\n/);
+});
+
+test('a deployment writes a database, then starts the job that depends on it, then writes the app that depends on the job', async (t) => {
+  const { context, deploy } = await stackProject(t);
+  const files = (tag: number) =>
+    web(
+      'depends_on: { migrate: { condition: service_completed_successfully } }',
+      tag,
+      `  migrate: { image: localhost/web:${tag}, depends_on: [xdb] }\n  xdb: { image: localhost/db:${tag} }\n`,
+    );
+  await deploy(files(1));
+  const writtenAt = async (prefix: string) => (await context.store.list(prefix)).kvs[0]?.modRevision ?? assert.fail(prefix);
+  const [db, job, app] = await Promise.all(
+    [keyOf('demo', 'service', 'shop-xdb'), prefixOf('demo', 'job-run'), keyOf('demo', 'service', 'shop-web')].map(writtenAt),
+  );
+  assert.ok(Number(db) < Number(job) && Number(job) < Number(app), `${db}, ${job}, ${app}`);
+});
+
+test('a new password of a database gets a warning with the plan', async (t) => {
+  const { deploy, stack } = await stackProject(t);
+  const db = '  db: { image: localhost/postgres:15, environment: { POSTGRES_PASSWORD: "${PASSWORD}" }, volumes: ["data:/data"] }\n';
+  assert.doesNotMatch(await deploy({ ...web('', 1, `${db}volumes: { data: {} }\n`), '.env': 'PASSWORD=leaked' }), /stays valid/);
+  await expect(stack(['set-env', 'PASSWORD'], { input: 'new' }), 0, /shop-db: .*the old password stays valid.* exec shop-db sh -c 'psql /);
+});
+
+test('a deployment whose app crashes is failed, the status names the rollback, and that one is no repetition later', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  for (const tag of [1, 2]) await deploy(web('', tag));
+  const { kv } = await context.store.get(keyOf('demo', 'service', 'shop-web'));
+  const revision = revisionOf(await service());
+  const rollout = { state: 'progressing', revision, from_revision: revision, since: '2026-12-01T00:00:00Z' };
+  const status = { observed_mod_revision: kv?.modRevision, revision, desired: 1, ready: 0, updated: 0, blocked: [], conditions: [] };
+  const instance = { instance_id: 'i', service: 'shop-web', node_id: 'a', ip: '10.0.0.1', port: 1, slot: 0, revision, state: 'unhealthy' };
+  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, rollout });
+  await putAs(context, keyOf('demo', 'instance', 'shop-web', 'i'), { ...instance, ...reasonFields(reasonOf('exited', { exit_code: 1 })) });
+  await expect(stack(['history']), 0, /\n2 .* failed .*\n1 .* written /);
+  await expect(stack(['status']), 0, /shop-web: do: .*stack rollback shop\n/);
+  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
+  await deploy(web('', 3));
+  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+});
+
+test('a failed job has its advice in the status, and a redirect is no address of the stack', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  const routes = '[{ host: store.example.org }, { host: shop.example.org, redirect: { to: "https://store.example.org" } }]';
+  const keys = `expose: [80]\n    x-photoncloud: { routes: ${routes} }\n    depends_on: { migrate: { condition: service_completed_successfully } }`;
+  await deploy(web(keys, 1, '  migrate: { image: localhost/web:1 }\n'));
+  assert.deepEqual(await stackUrls(context, { stack: 'shop' }), ['https://store.example.org']);
+  const [{ key = '', value = '' } = {}] = (await context.store.list(prefixOf('demo', 'job-run'))).kvs;
+  await putAs(context, key, { ...(JSON.parse(value) as object), state: 'failed' });
+  await expect(stack(['status']), 0, /shop-migrate: do: .*job logs shop-migrate\/.*job run shop-migrate\n/);
+  await expect(run(context, ['job', 'run', 'shop-migrate', '--detach', '--wait']), 0);
 });
 
 test('a variable of the cluster is deployed at once, survives the next deployment, which says so, and goes with unset-env', async (t) => {

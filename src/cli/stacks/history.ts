@@ -57,9 +57,10 @@ export function addStackHistory(stacks: Command, env: Environment): void {
 
 const toneOf = { '+': 'good', '-': 'bad', '@': 'dim' } as const;
 
-function printCompared({ colour, out }: Terminal, { changes, from, to }: Compared): void {
+function printCompared({ colour, out }: Terminal, { changes, commits = [], from, to }: Compared): void {
   const sides = `${from === undefined ? 'nothing' : `deployment ${from}`} → ${to === undefined ? 'local files' : `deployment ${to}`}`;
   out(`${sides}${changes.length === 0 ? ': the same files and variables' : ''}\n`);
+  for (const commit of commits) out(`${visible(commit)}\n`);
   for (const { action, name, patch } of changes)
     for (const line of patch?.replace(/\n$/, '').split(/\r?\n/) ?? [`${name} ${action}`])
       out(`${paint(line.split('\t').map(visible).join('\t'), toneOf[line[0] as keyof typeof toneOf], colour)}\n`);

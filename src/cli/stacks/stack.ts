@@ -12,7 +12,7 @@ import { allowFlag, laterFlag, withConfirmation } from '#cli/output/host-access.
 import { withLocalDocker } from '#cli/images/local-docker.ts';
 import { printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { printPublished, printStackEvent } from '#cli/output/stack.ts';
-import type { Tone } from '#platform/terminal.ts';
+import { type Tone, visible } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 import { composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
@@ -136,13 +136,17 @@ async function list(context: Context): Promise<void> {
   printTable(context, stacks, ['STACK', 'READY', 'STATE'], (one) => [one.stack, `${one.ready}/${one.services}`, stateOf(one)]);
 }
 
+/** Shortens digests as Docker does. */
+const shortIds = (image: string): string => image.replace(/\b([0-9a-f]{12})[0-9a-f]{52}\b/g, '$1');
+
 async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
   const states = await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(progressContext(context).terminal, event));
   await printCommitNotes(context, stack);
   printResult(context, states, () => {
-    const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, one.image, one.reason ?? '']);
+    const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, shortIds(one.image), one.reason ?? '']);
     terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
     printPublished(terminal, states);
+    for (const { advice, service } of states) if (advice) terminal.out(`${service}: do: ${visible(advice)}\n`);
   });
 }

@@ -90,7 +90,7 @@ export function dependenciesOf({ after = [], after_started: started = [], run }:
 }
 
 /** The fields that name the services that a service waits for. */
-export type Dependent = Pick<t.Service, 'after' | 'after_started' | 'run' | 'stack'>;
+type Dependent = Pick<t.Service, 'after' | 'after_started' | 'run' | 'stack'>;
 
 /** Returns the field that makes a service wait for the service `name`. */
 export function dependencyFieldOf({ after, run }: Dependent, name = ''): 'after' | 'after_started' | 'run.join' {

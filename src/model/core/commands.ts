@@ -54,3 +54,8 @@ export function loginCommand(registry: string, stack?: string): string {
 export function restoreToTimeCommand(slot: string, at: string): string {
   return `photoncloud-ctl db restore ${slot.split('/')[0]} --at ${at}`;
 }
+
+/** Returns the advice on a faulty revision of a service that belongs to a stack, and has a previous revision. */
+export function rollbackAdvice(stack: string): string {
+  return `deploy a fix, or undo the last deployment: photoncloud-ctl stack rollback ${stack}`;
+}

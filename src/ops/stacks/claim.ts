@@ -12,7 +12,8 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
 import { isComplete, type Written } from '#ops/store/written.ts';
 import type { Change } from '#ops/write/change.ts';
-import { recordIn } from '#plan/core/entries.ts';
+import { keyIdsOf, recordIn, recordsIn } from '#plan/core/entries.ts';
+import { isRolloutCrashing } from '#plan/apps/rollouts/crash-loops.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
@@ -197,6 +198,15 @@ export async function withOutcome(context: OpContext, { deployments = [] }: Stac
     // A scheduled run may fail weeks later.
     return service && awaitedOf(service) !== 'schedule' && names.includes(service.name);
   });
-  const hasFailed = changed.length > 0 && (await readStates(context, changed)).some(({ state }) => state === 'failed');
+  if (changed.length === 0) return deployments;
+  const [statuses, instances] = await Promise.all([listKind(context, 'service-status'), readRecords(context, 'instance')]);
+  const isCrashing = (name: string): boolean =>
+    recordsIn(statuses.filter((one) => keyIdsOf(one)[0] === name)).some((status) =>
+      isRolloutCrashing(
+        status,
+        instances.filter(({ service }) => service === name),
+      ),
+    );
+  const hasFailed = (await readStates(context, changed)).some(({ service, state }) => state === 'failed' || isCrashing(service));
   return hasFailed ? [{ ...latest, state: 'failed' }, ...older] : deployments;
 }

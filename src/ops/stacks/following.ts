@@ -23,6 +23,7 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
 import { recordIn } from '#plan/core/entries.ts';
 import { type CommitRequest, commitProgress, describeDeployed, followingObstacles, shortCommit } from '#plan/stacks/following.ts';
+import { rolloutMs } from '#plan/stacks/rollout.ts';
 import { diffBundle } from './deploy.ts';
 import { deployCommit, putText, readCommit, readDeployKey, readText, remoteOf, waitStack } from './commit.ts';
 import type { StackContext } from './directories.ts';
@@ -215,6 +216,10 @@ export async function* describeFollowing(context: OpContext, stack: string): Asy
   if (!git.paused) {
     const { state, text } = commitProgress({ record, revision, status }, git);
     if (state === 'waiting') yield note(text);
+    if (status?.attempt?.state === 'deploying' && status.restore_to)
+      yield note(
+        `  the stack rolls back by itself if a job fails, if an app keeps crashing (that takes a minute or two), or after ${rolloutMs / 60_000} minutes without success. To roll back now: photoncloud-ctl stack rollback ${stack}`,
+      );
   }
   if (status?.webhook_at !== undefined) yield note(`last webhook: ${status.webhook_at}`);
 }

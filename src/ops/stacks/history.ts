@@ -8,6 +8,7 @@ import { describeOrigin } from '#model/stacks/origin.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { parse } from '#ops/write/parsers.ts';
+import { originOfFiles } from '#plan/stacks/deployments.ts';
 import { withOutcome } from './claim.ts';
 import { readContent, readVariables, recordOrEmpty } from './record.ts';
 
@@ -35,6 +36,8 @@ export interface CompareInput {
 export interface Compared {
   from?: number;
   to?: number;
+  /** The commits of these deployments, with their subjects. */
+  commits?: string[];
   changes: FileChange[];
 }
 
@@ -52,7 +55,12 @@ export async function compareDeployments(context: SecretsContext, { bundle, stac
   const to = 'deployment' in next ? next.deployment.number : undefined;
   const previous = to === 1 && input.from === undefined ? undefined : await readContent(context, record, input.from ?? (to && to - 1));
   const changes = await parse(context, 'comparison', stack, previous?.content, next.content);
-  return { ...(previous && { from: previous.deployment.number }), ...(to !== undefined && { to }), changes };
+  const commits = [previous?.deployment, 'deployment' in next ? next.deployment : undefined].flatMap((one) => {
+    const origin = one && originOfFiles(record.deployments ?? [], one);
+    return origin?.type === 'commit' ? `deployment ${one?.number} has ${describeOrigin(origin)}` : [];
+  });
+  const sides = { ...(previous && { from: previous.deployment.number }), ...(to !== undefined && { to }) };
+  return { ...sides, ...(commits.length > 0 && { commits }), changes };
 }
 
 /**

@@ -8,8 +8,10 @@ import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
-import { obstaclesOf, progressOf } from '#plan/apps/rollouts/progress.ts';
-import { isOver, runProgress, scheduleProgress } from '#plan/jobs/progress.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
+import { aboutRollback, obstaclesOf, progressOf } from '#plan/apps/rollouts/progress.ts';
+import { failedRunAdvice, isOver, runProgress, scheduleProgress } from '#plan/jobs/progress.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Found, listKind } from '#ops/store/read.ts';
@@ -28,6 +30,8 @@ export interface ServiceState {
   image: string;
   /** What the service waits for, or why it failed. */
   reason?: string;
+  /** What to do about a failed job, or an app that crashes. */
+  advice?: string;
   /** Where its instances publish ports and its TCP and UDP routes listen, once all are ready: `10.0.0.1:8080 → 80`. */
   published?: string[];
 }
@@ -81,7 +85,13 @@ function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
   const { state, text } = runProgress(last);
   if (state === 'done') return { ...common, state: 'succeeded', ready: 1 };
-  return { ...common, state, ready: 0, reason: `${last.run_id}: ${text}` };
+  return {
+    ...common,
+    state,
+    ready: 0,
+    reason: `${last.run_id}: ${text}`,
+    ...(last.state === 'failed' && { advice: failedRunAdvice(last) }),
+  };
 }
 
 function stateOfCronJob(
@@ -130,6 +140,8 @@ function stateOfService(
     );
     return { ...common, state: record.stopped ? 'stopped' : 'ready', ...(published.length > 0 && { published: [...new Set(published)] }) };
   }
-  const found = status && obstaclesOf(name, status, instances.valid)[0];
-  return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text };
+  const obstacles = status ? obstaclesOf(name, status, instances.valid) : [];
+  const [found, crash] = [obstacles[0], obstacles.find(({ reason }) => crashes.has(reason))];
+  const advice = crash && adviceOn(crash.reason, { ...crash.about, ...aboutRollback(record.stack, status) }, crash.details);
+  return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text, ...(advice && { advice }) };
 }

@@ -6,7 +6,10 @@ import { readRecord, readRecords } from '#ops/store/read.ts';
 import { ingressPortsOf } from '#plan/explain/doctor/ingress.ts';
 import { defaultTls } from '#plan/ingress/cluster/https.ts';
 
-/** Returns a function that lists the URLs of HTTP routes, the shortest first. Any of `services` may choose the scheme of a host. */
+/**
+ * Returns a function that lists the URLs of HTTP routes without redirects, the shortest first.
+ * Any of `services` may choose the scheme of a host.
+ */
 export async function readUrls(context: OpContext, services: readonly Service[]): Promise<(routes?: Service['routes']) => string[]> {
   const { acme } = (await readRecord(context, 'cluster', [])) ?? {};
   const ingress = (await readRecords(context, 'node')).find(({ caddy }) => caddy !== undefined);
@@ -17,7 +20,9 @@ export async function readUrls(context: OpContext, services: readonly Service[])
       ? `https://${host}`
       : `http://${host}${plain === 80 ? '' : `:${plain}`}`;
   return (routes = []) =>
-    routes.flatMap(({ host, path = '' }) => (host === undefined ? [] : urlOf(host) + path)).sort((a, b) => a.length - b.length);
+    routes
+      .flatMap(({ host, path = '', redirect }) => (host === undefined || redirect ? [] : urlOf(host) + path))
+      .sort((a, b) => a.length - b.length);
 }
 
 /** Lists the URLs of the HTTP routes of a stack, with the scheme and the port of the ingress nodes. @role viewer for stacks */

@@ -32,6 +32,11 @@ export function runProgress(run: JobRun | undefined): Progress {
   return { state: 'waiting', text: `${run.ending === undefined ? run.state : 'ending'}${counts}${why}` };
 }
 
+/** Returns what to do after a failed run. */
+export function failedRunAdvice({ run_id: id, service, tasks = [] }: JobRun): string {
+  return adviceOn('run_failed', { service, run: `${service}/${id}` }, { started: tasks.length });
+}
+
 /** A missing grant or login is not among them: the status may be older than the record that adds it. */
 const failures: ReadonlySet<string> = new Set(['image_not_found', 'invalid_schedule']);
 

@@ -66,16 +66,21 @@ export function backupAfter(record: Stack | undefined, given: Stack['backup']): 
   return given ?? (record?.deployments?.[0]?.sets_backup ? undefined : record?.backup);
 }
 
+/** Returns the index of the last deployment that has changed a service; -1 if there is none. */
+export function lastChangeAt(deployments: readonly Deployment[]): number {
+  return deployments.findIndex(
+    ({ dropped, origin, previous_images: images, services = dropped, version }, index) =>
+      services !== undefined &&
+      (images !== undefined || version === undefined || (origin.type !== 'overrides' && version !== deployments[index + 1]?.version)),
+  );
+}
+
 /**
  * Returns the last deployment without a failure before the last change of a service; undefined if there is none. If that change was a
  * rollback, returns the rollback itself: a repeated command goes no further back.
  */
 export function rollbackTarget(deployments: readonly Deployment[]): Deployment | undefined {
-  const at = deployments.findIndex(
-    ({ dropped, origin, previous_images: images, services = dropped, version }, index) =>
-      services !== undefined &&
-      (images !== undefined || version === undefined || (origin.type !== 'overrides' && version !== deployments[index + 1]?.version)),
-  );
+  const at = lastChangeAt(deployments);
   if (at < 0) return undefined;
   const { rolled_back: service, type } = deployments[at]?.origin ?? {};
   return type === 'rollback' || service ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'written');
@@ -96,4 +101,15 @@ export function imagesAfter(deployments: readonly Deployment[], number: number):
 export function isFromCommit({ deployments = [] }: Stack): boolean {
   const complete = deployments.filter(({ state }) => state === 'written' || state === 'failed');
   return complete.find(({ origin: { type } }) => ['files', 'template', 'commit'].includes(type))?.origin.type === 'commit';
+}
+
+/** Returns where the files of a deployment came from, even if a rollback or a change of variables has deployed them again. */
+export function originOfFiles(deployments: readonly Deployment[], deployment: Deployment): Deployment['origin'] {
+  let base: Deployment | undefined = deployment;
+  for (const one of deployments) {
+    const { to, type } = one.origin;
+    if (one.number === base?.number && (type === 'rollback' || keepsFiles(one.origin)))
+      base = deployments.find(({ number }) => number === (to ?? one.number - 1));
+  }
+  return (base ?? deployment).origin;
 }

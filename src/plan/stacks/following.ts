@@ -8,7 +8,7 @@ import { explain } from '#model/explain/reasons.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { BackoffRule } from '#plan/core/backoff.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
-import { keepsFiles } from './deployments.ts';
+import { keepsFiles, originOfFiles } from './deployments.ts';
 
 type Trouble = NonNullable<StackStatus['poll']>;
 
@@ -124,13 +124,7 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
 export function describeDeployed({ deployments = [] }: Stack): string {
   const [latest] = deployments;
   if (!latest) return 'no commit is deployed yet';
-  let base: Deployment | undefined = latest;
-  for (const one of deployments) {
-    const { to, type } = one.origin;
-    if (one === base && (type === 'rollback' || keepsFiles(one.origin)))
-      base = deployments.find(({ number }) => number === (to ?? one.number - 1));
-  }
-  const { commit, subject = '', type } = base?.origin ?? latest.origin;
+  const { commit, subject = '', type } = originOfFiles(deployments, latest);
   return `deployment ${latest.number} has ${type === 'commit' ? `commit ${shortCommit(commit ?? '')}: ${subject}` : `no known commit (${type})`}`;
 }
 

@@ -30,7 +30,11 @@ export const networkTexts: CommandTexts = {
     args: host,
     examples: { 'Check a new DNS record': 'domain check shop.example.org' },
   },
-  tls: { summary: 'list the domains with their HTTPS certificates', guides: ['https'] },
+  tls: {
+    summary: 'list the domains with their HTTPS certificates',
+    text: "A public name gets a certificate from Let's Encrypt by itself.\nTo use your own certificate, put it into one PEM file with its chain and its key, and store that: `secret set shop-tls --stack shop --from-file shop.pem`. Then give the route in the compose file `tls: secret` and `tls_secret: shop-tls`. That route replaces the one of `--host`; `explain routes` shows how to write it.",
+    guides: ['https'],
+  },
   'tls list': {
     summary: 'list each domain, and when its certificate expires',
     text: 'List each host name on each ingress node, with the state and the expiry of its certificate.',

@@ -110,7 +110,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack set-env': {
     summary: 'set a variable of the compose file, as in .env',
-    text: 'Store an environment variable in the cluster, and deploy the stack with it. It acts like a line of .env, so the compose file must use it. To give it directly to one service, use `env set`.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.',
+    text: 'Store an environment variable in the cluster, and deploy the stack with it. It acts like a line of .env, so the compose file must use it. To give it directly to one service, use `env set`.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.\nA database keeps its old password: see `explain database-password`.',
     args: { name: 'name of the environment variable' },
     examples: {
       'Type the value at a prompt': 'stack set-env shop SMTP_PASSWORD',

@@ -10,7 +10,15 @@ import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { buildChecker, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
-import { failedProgressOf, type Observed, obstaclesOf, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
+import {
+  aboutRollback,
+  failedProgressOf,
+  type Observed,
+  obstaclesOf,
+  type Progress,
+  progressOf,
+  type Target,
+} from '#plan/apps/rollouts/progress.ts';
 import { scheduleProgress } from '#plan/jobs/progress.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
@@ -83,7 +91,10 @@ function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<
     );
     const found = findCrashLoop(own, needed.map(recordsOf), memory);
     ({ memory } = found);
-    return found.looping && failedProgressOf(found.looping, `crash loop after ${found.looping.restarts} restarts`);
+    return (
+      found.looping &&
+      failedProgressOf(found.looping, `crash loop after ${found.looping.restarts} restarts`, aboutRollback(own.service.stack, own.status))
+    );
   };
 }
 

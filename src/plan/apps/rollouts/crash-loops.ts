@@ -8,6 +8,14 @@ import { crashBackoff, pauseMs } from '#plan/core/backoff.ts';
 /** Reasons after which the agent restarts an app. */
 export const crashes: ReadonlySet<string> = new Set(['exited', 'out_of_memory', 'start_failed', 'restarting']);
 
+/** Checks whether the app of an unfinished rollout has crashed and is not ready. Unlike a crash loop, that may still pass. */
+export function isRolloutCrashing({ rollout }: ServiceStatus, instances: readonly ServiceInstance[]): boolean {
+  if (rollout?.state !== 'progressing') return false;
+  return instances.some(
+    ({ reason_code: code = '', revision, state }) => revision === rollout.revision && state !== 'ready' && crashes.has(code),
+  );
+}
+
 /** A service with its records. `status` is absent until a controller has seen this version of the service. */
 export interface ServiceRecords {
   service: Service;

@@ -3,7 +3,7 @@ import { desiredOf } from '#model/apps/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
-import { editCommand, outputPlace, releaseCommand } from '#model/core/commands.ts';
+import { editCommand, outputPlace, releaseCommand, rollbackAdvice } from '#model/core/commands.ts';
 import { replacementOf, type ServiceRequest } from './replaced-change.ts';
 import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
@@ -118,6 +118,13 @@ export function progressOf(target: Target, observed: Observed): Progress {
   return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice };
 }
 
+/** Returns how to replace the revision that a service of a stack is rolling out; nothing if a rollback is impossible, or would harm. */
+export function aboutRollback(stack: string | undefined, status: ServiceStatus | undefined): Partial<About> {
+  return stack === undefined || status?.rollout?.from_revision === undefined || failedUpdateOf(status)
+    ? {}
+    : { replace: rollbackAdvice(stack) };
+}
+
 /** Returns the failure of a wait whose change no longer holds. */
 export function replaced(service: string, by: string): Progress {
   return {
@@ -128,9 +135,9 @@ export function replaced(service: string, by: string): Progress {
 }
 
 /** Returns the failure of a wait because of an instance. `text` precedes the reason of that one. */
-export function failedProgressOf(instance: ServiceInstance, text: string): Progress {
+export function failedProgressOf(instance: ServiceInstance, text: string, more: Partial<About> = {}): Progress {
   const { details, message, reason } = reasonIn(instance, instance.state);
-  const about = { service: instance.service, ...aboutOf(instance) };
+  const about = { service: instance.service, ...aboutOf(instance), ...more };
   return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
 }
 

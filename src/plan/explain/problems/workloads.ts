@@ -15,6 +15,7 @@ import { unsavedData } from '#plan/backups/unsaved.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { silentNodes } from '#plan/nodes/silent.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
+import { aboutRollback } from '#plan/apps/rollouts/progress.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
@@ -75,7 +76,7 @@ const leftShownMs = 86_400_000;
 
 /** Finds the conditions of services, what blocks them, failed rollouts, and bound slots that have recently moved. */
 export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
-  const ofCondition = conditionReader(facts);
+  const [ofCondition, services] = [conditionReader(facts), byId(facts.all, 'service')];
   return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
     if (!status) return [];
     const { blocked, conditions, rollout } = status;
@@ -91,7 +92,7 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
     if (failedUpdateOf(status)) return found;
     const failure = { reason: `rollout_${rollout.state}`, message: rollout.message ?? rollout.revision, since: rollout.deadline };
-    return [...found, clusterProblemOf(subject, failure, about)];
+    return [...found, clusterProblemOf(subject, failure, { ...about, ...aboutRollback(services.get(service)?.stack, status) })];
   });
 }
 
@@ -136,7 +137,7 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
 
 /** Finds why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
 export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const services = byId(all, 'service');
+  const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const stuck = validRecordsOf(all, 'instance').filter(
     (one) =>
       ['starting', 'unhealthy'].includes(one.state) &&
@@ -154,7 +155,8 @@ export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
     const since = times.sort().at(-1) ?? (state === 'starting' ? first.registered_at : first.ended_at);
     const message = `${id}${others.length === 0 ? '' : ` and ${others.length} more`}: ${explained.message}`;
     const about = { service, node, instance: `${service}/${id}`, edit: editCommand('service', service), output: outputPlace(first) };
-    return clusterProblemOf(`service/${service}`, { ...explained, message, since }, about);
+    const rollback = aboutRollback(services.get(service)?.stack, statuses.get(service));
+    return clusterProblemOf(`service/${service}`, { ...explained, message, since }, { ...about, ...rollback });
   });
 }
 

@@ -1,6 +1,6 @@
 // Shared parts of explanations: their types, and common look-ups.
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
-import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
+import { dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Assignment, Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -8,19 +8,20 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import type { ClusterPlan } from '#plan/loops/cluster/cluster.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { cycleConditions, dependencyWait } from '#plan/apps/services/dependencies.ts';
+import { cycleConditions, dependencyWait, lastRun } from '#plan/apps/services/dependencies.ts';
 import { failedUpdateOf, recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
+import { failedRunAdvice } from '#plan/jobs/progress.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import type { DeniedCall } from './denied-calls.ts';
 import type { HostCertificate } from './https.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
-import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/core/commands.ts';
+import { editCommand, releaseVolumeCommand, releaseCommand, rollbackAdvice } from '#model/core/commands.ts';
 
 /** `ids`: the names in the record's key. An instance has its service and id, a run its service and run. */
 export interface WhySubject {
@@ -183,13 +184,13 @@ export function replaceAdvice({ tables }: Why, name: string): string {
   const revisions = recordedRevisions(tables, name);
   const previous =
     service?.run && serviceKindOf(service) === 'service' && previousRevision(service, revisions, tables.statuses.get(name)?.record);
+  if (previous && service.stack !== undefined)
+    return `${rollbackAdvice(service.stack)}. For this service alone: photoncloud-ctl rollout undo ${name}`;
   return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;
 }
 
 function awaited(context: Why['context'], service: Service): string[] {
-  const waitsFor = (name: string): boolean =>
-    dependencyWait(context, service.after?.includes(name) ? { after: [name] } : { after_started: [name] }) !== undefined;
-  return dependenciesOf(service).filter(waitsFor);
+  return (dependencyWait(context, service)?.details?.['services'] ?? []) as string[];
 }
 
 /** Describes what a service waits for, as `when db is ready`; undefined if nothing, or if the service depends on itself. */
@@ -211,6 +212,8 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
     return `apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
   const [first] = waits;
   if (first === undefined) return undefined;
+  const last = lastRun(recordsOf(tables.jobRuns.get(first)));
+  if (last?.state === 'failed') return failedRunAdvice(last);
   const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
   const instances = recordsOf(tables.instances.get(first));
   const stuck = instances.find((one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined);

@@ -34,8 +34,8 @@ async function ctl(...args: string[]): Promise<string> {
 }
 
 /** Deploys a commit whose page is the output of a step. Returns what the command prints. */
-async function deploy(step: string, node: Machine): Promise<string> {
-  const Dockerfile = `FROM scratch
+async function deploy(step: string, node: Machine, base = 'scratch'): Promise<string> {
+  const Dockerfile = `FROM ${base}
 COPY busybox /bin/busybox
 RUN ["/bin/busybox", "--install", "-s", "/bin"]
 RUN mkdir /www; { ${step}; } >/www/page
@@ -59,6 +59,13 @@ test('a second node has the image before the deployment, even if only the builde
     pulled: { id: string; stacks?: string[] }[];
   };
   assert.deepEqual(pulled.find(({ id }) => id === image)?.stacks, ['shop']);
+});
+
+test("a name in the builder's /etc/hosts leads to the registry of a base image, but a step does not know it", async () => {
+  await builder.must(`echo '${one.ip} registry.internal' >>/etc/hosts`);
+  await assert.rejects(deploy('true', one, 'registry.internal:9/base'), { actual: 1, message: new RegExp(`dial tcp ${one.ip}:9`) });
+  await deploy('grep -c registry.internal /etc/hosts || true', one);
+  assert.equal(await pageOn(one), '0\n');
 });
 
 test('a step of a build reaches other machines and published ports, but neither metadata, nor a service, nor another port of its node', async () => {

@@ -5,11 +5,11 @@ import { test } from 'node:test';
 import { findKind } from '#ops/store/kinds.ts';
 import { runHere } from '#cli/testing/run.ts';
 
-/** The usage line of a command: `photoncloud-ctl node uncordon [options] <node>`. */
+/** The usage line of a command: `photoncloud-ctl node uncordon [options] <node>`; without one, the error. */
 async function usageOf(words: readonly string[]): Promise<string> {
   const { printed, ended } = runHere([...words, '--help'], { env: {} });
   await ended;
-  return /Usage: (.*)/.exec(printed.out)?.[1] ?? '';
+  return /Usage: (.*)/.exec(printed.out)?.[1] ?? printed.err;
 }
 
 test('every command in a text exists in the program, and names a kind of record if it needs one', async () => {
@@ -24,7 +24,7 @@ test('every command in a text exists in the program, and names a kind of record 
   for (const text of named) {
     const words = text.split(' ');
     const usage = await usageOf(words);
-    assert.doesNotMatch(usage, /\[command\]/, `photoncloud-ctl ${text} is no command`);
+    assert.doesNotMatch(usage, /\[command\]|To list the commands/, `photoncloud-ctl ${text} is no command`);
     if (usage.includes('<kind>') && words[1] !== undefined && words[1] !== 'KIND')
       assert.ok(findKind(words[1]), `photoncloud-ctl ${text} names no kind`);
   }

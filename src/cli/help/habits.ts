@@ -82,6 +82,7 @@ export const habits: Readonly<Record<string, Habit>> = {
   'node promote|demote': use('control-plane add NODE', 'control-plane remove NODE'),
   'node rm|remove': use('node leave NODE', 'node delete NODE'),
   'secret create * *': use('secret create NAME --from-file FILE'),
+  'secret update|edit': use('secret set NAME'),
   'secret inspect': { runs: 'secret history' },
   'volume inspect': { runs: 'volume show' },
   swarm: use('install', 'node add HOST', 'node token create'),
@@ -173,6 +174,15 @@ function subjectOf(command: string, word: string): string | undefined {
   return /^(logs|exec|port-forward|rollout \w+)$/.test(command) ? name : undefined;
 }
 
+/** Throws `invalid_argument` if a group has no such command. With `--help`, commander would print the group's help, and succeed. */
+function refuseUnknown(group: Command, own: readonly string[], word: string | undefined): void {
+  if (word === undefined || group.commands.length === 0 || group.registeredArguments.length > 0) return;
+  if (group.commands.some((one) => one.aliases().includes(word))) return;
+  throw new PhotonError('invalid_argument', `there is no command ${[...own, word].join(' ')}`, {
+    next: `To list the commands: ${[programName, ...own, '--help'].join(' ')}`,
+  });
+}
+
 /** Returns the arguments in our words. Throws `invalid_argument` with our command for a habit that does not run. */
 export function translateHabits(program: Command, args: readonly string[]): readonly string[] {
   const places = leadingWords(program, args);
@@ -189,7 +199,10 @@ export function translateHabits(program: Command, args: readonly string[]): read
   const subject = subjectOf(words.slice(0, depth).join(' '), words[depth] ?? '');
   if (subject !== undefined) return args.with(places[depth] ?? 0, subject);
   const [length = 0, habit] = habitOf(program, words) ?? [];
-  if (!habit) return args;
+  if (!habit) {
+    if (args.includes('--help') || args.includes('-h')) refuseUnknown(command, words.slice(0, depth), words[depth]);
+    return args;
+  }
   if ('use' in habit) {
     // Only the words of the table are quoted: a further one may be a password.
     const typed = words.slice(0, Math.min(length, 2)).join(' ');

@@ -10,6 +10,7 @@ import { noDirectories } from '#ops/testing/directories.ts';
 import { convertBundle } from './convert.ts';
 import { deleteStack } from './delete.ts';
 import { deployStack } from './deploy.ts';
+import { readStackRecord } from './record.ts';
 
 const [own, planted] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [string, string];
 const key = keyOf('demo', 'service', 'shop-web');
@@ -69,6 +70,19 @@ test('a built image goes to the nodes that may run its service, and stays withou
   );
   await deploy(`${placement}, environment: [A=1]`);
   assert.equal((await stored())?.run?.image, own);
+});
+
+test('a deployment without a build says so, and is refused if it would only pause the deployments from git', async () => {
+  const { context, deploy } = await clusterOf({ node: {} });
+  await deploy('', { app: own });
+  const { events } = await deploy('');
+  assert.ok(events.some((event) => event.type === 'warning' && /^app stays as it was last built.*add --build/.test(event.message)));
+  const git = { url: 'https://git.example.org/shop.git', ref: 'main', request: 'a'.repeat(16) };
+  await putAs(context, keyOf('demo', 'stack', 'shop'), { ...(await readStackRecord(context, 'shop')), source: { git } });
+  await assert.rejects(deploy('x-note: edited'), /without --build, these files change nothing/);
+  assert.deepEqual((await readStackRecord(context, 'shop'))?.source, { git });
+  await deploy('environment: [A=1]');
+  assert.ok((await readStackRecord(context, 'shop'))?.source?.git?.paused);
 });
 
 test('if no node gets the image, or not the node of an instance, nothing is written', async () => {

@@ -6,7 +6,7 @@ import { count } from '#model/core/count.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DeploymentOrigin, MTLSPolicy, Service, Stack } from '#model/core/generated.ts';
-import { ownField } from '#model/core/json.ts';
+import { ownField, sameJson } from '#model/core/json.ts';
 import { isWithin } from '#model/core/path.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
@@ -35,7 +35,7 @@ import { serviceRows } from '#ops/apps/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { awaitedOf, droppedLater, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
-import { droppedOf, isFromCommit } from '#plan/stacks/deployments.ts';
+import { backupAfter, droppedOf, isFromCommit } from '#plan/stacks/deployments.ts';
 import { type DataChoice, refusal, twinsOf } from '#plan/stacks/existing-data.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
 import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } from '#plan/stacks/takeover.ts';
@@ -210,6 +210,8 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   const { converted, ofData, old, placed } = yield* convertForNodes(context, input, given, services, others);
   const backup = yield* remarkSettings(input, { read, converted, variables });
   yield* remarkOverrides(given, converted, services);
+  for (const image of unbuiltImages(input, basis, converted, services))
+    yield { type: 'warning', message: `${image} stays as it was last built. To deploy changes of its source files, add --build` };
   const { isStored, ofDeployers } = storedPartsOf(given, variables, converted, ofData?.mayGrant === true);
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
@@ -256,6 +258,25 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
     await basis.review?.({ changes, policies: left.policies, secrets: supplied, backup: { before: read.backup, after: backup } });
   const takeover = old && takeOver && planTakeover(old, { stack, ...takeOver }, servicesOf(changes));
   return { read, dropped, variables, converted, isStored, changes, present, placed, secrets, writeShared, takeover, left };
+}
+
+/** Returns the images that the user's files build, and that stay those of an earlier build. */
+function unbuiltImages({ bundle }: DeployInput, basis: Basis, { builds }: Conversion, present: readonly Service[]): string[] {
+  const earlier = builtImagesOf(present);
+  const images = new Set(basis.type === 'own' ? builds.map(({ image }) => image) : []);
+  return [...images].filter((image) => earlier.has(image) && !Object.hasOwn(bundle.built ?? {}, image));
+}
+
+/** Throws `invalid_argument` if a deployment without a build would do nothing but pause the deployments from git. */
+function refuseOnlyPause(input: DeployInput, basis: Basis, { changes, converted, left, present, read }: StackPlan): void {
+  const { git } = read.source ?? {};
+  if (!git || git.paused || unbuiltImages(input, basis, converted, recordsIn(present.services)).length === 0) return;
+  if (changes.some(({ verdict }) => verdict !== 'unchanged') || (input.prune && left.services.length > 0)) return;
+  if (!sameJson(backupAfter(read, converted.backup), read.backup)) return;
+  throw new PhotonError('invalid_argument', 'without --build, these files change nothing; nothing was written', {
+    where: `stack ${input.stack}`,
+    next: `Push your changes to ${git.ref}, which the stack follows. Or add --build, which pauses deployments from git`,
+  });
 }
 
 async function* remarkChanges(context: OpContext, changes: readonly Change[], basis: Basis): AsyncGenerator<StackEvent> {
@@ -366,6 +387,7 @@ export async function* deployBundle(
     ...(takeover?.record.containers.flatMap(({ image }) => image ?? []) ?? []),
   ]);
   await refuseUnsent(input.stack, grants, placed, basis);
+  if (grants.length === 0) refuseOnlyPause(input, basis, plan);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const services = servicesOf(changes);
   const findImage = 'findImage' in context && basis.type === 'own' ? context.findImage : undefined;

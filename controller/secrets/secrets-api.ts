@@ -23,6 +23,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
 import {
   internalCa,
+  isGitLogin,
   isLogReceiverSecret,
   type LoginTest,
   proxyKey,
@@ -213,8 +214,15 @@ export class SecretsApi {
         });
   }
 
-  /** Answers a user's request. The caller must authenticate the person, and check the form of the request. */
-  async answer(person: Person, request: SecretsRequest | PublicKeyRequest | DigestsRequest): Promise<SecretsAnswer> {
+  /**
+   * Answers a user's request. The caller must authenticate the person, and check the form of the request. `isInController`: the answer goes
+   * to an operation that this controller runs.
+   */
+  async answer(
+    person: Person,
+    request: SecretsRequest | PublicKeyRequest | DigestsRequest,
+    isInController = false,
+  ): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     if (request.action === 'digests') return { digests: await digestsFor(this.#options, person, request) };
@@ -252,7 +260,7 @@ export class SecretsApi {
         if (loginIn(content)) throw denied('a registry login has no staged versions');
         return { version: await vault.stage(await decryptContent(vault, content), user) };
       case 'read': {
-        const found = await vault.read({ scope, name }, version, user);
+        const found = await vault.read({ scope, name }, version, user, !(isInController && isGitLogin(content)));
         return { version: found.version, value: found.value.toString('base64') };
       }
       case 'delete':

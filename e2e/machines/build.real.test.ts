@@ -58,7 +58,9 @@ async function idOn(machine: number, image: string): Promise<string> {
 
 const asPushed = (id: string): string => id.replace('sha256', 'localhost/photoncloud-pushed/prod');
 const pushes = async (): Promise<string[]> =>
-  (await must(cluster.admin, 'audit', 'list', '--action', 'image_push_requested')).split('\n').filter((line) => line.includes('sha256:'));
+  (await must(cluster.admin, 'audit', 'list', '--action', 'image_push_requested', '-o', 'wide'))
+    .split('\n')
+    .filter((line) => line.includes('sha256:'));
 
 test('stack deploy --build runs the built image on another machine; an unchanged source changes nothing', async () => {
   const output = await deploy(cluster.admin, '--build');

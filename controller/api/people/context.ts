@@ -62,7 +62,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     operatorSince: () => parts.credentials.namedSince(holder),
     ...inspectorFor(parts, person),
     openAgents: () => Promise.resolve(agentsOf(parts, { person, signal })),
-    openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
+    openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request), true))),
     async asDeployerOfServer(name, stack) {
       const server = await readRecord(parts, 'service', [name]);
       if (!hasRole(person, 'deployer', stack) || !allowedStacksOf(server).includes(stack)) return undefined;

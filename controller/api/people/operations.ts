@@ -1,13 +1,16 @@
 // One route for each operation.
-// Guarantees: an operation runs only for a person with its role. It continues to its end if the client disconnects; only waits, streams
-// and queued computations end then. Progress is produced no faster than the client reads it.
+// Guarantees: an operation runs only for a person with its role, and refusals are audited. It continues to its end if the client
+// disconnects; only waits, streams and queued computations end then. Progress is produced no faster than the client reads it.
 import { Transform } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest, preParsingHookHandler } from 'fastify';
 import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsHeader } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
+import type { Written } from '#ops/store/written.ts';
+import { type FailedOperation, refusedSubject } from '#plan/access/audit/refusals.ts';
+import type { Person } from '#plan/access/person.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
@@ -40,8 +43,11 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
       await callers.admit(request, reply);
-      const refusal = whyForbidden(callers.of(request).person, { type: 'operation', rule: operationRules[name] });
-      if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
+      const { person } = callers.of(request);
+      const refusal = whyForbidden(person, { type: 'operation', rule: operationRules[name] });
+      if (refusal === undefined) return;
+      auditRefusal(options, person, name, { code: 'api_denied' });
+      throw new PhotonError('api_denied', refusal, { next: seeRoles });
     };
     const preHandler = operationRules[name].changes ? [callers.confirm] : [];
     app.post(operationPath(name), { onRequest: authorize, preParsing, preHandler, bodyLimit: largestBodyBytes }, (request, reply) =>
@@ -50,6 +56,16 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
         : sendResult(name, request, reply, options),
     );
   }
+}
+
+function auditRefusal(
+  { owners, refusals }: ContextParts,
+  person: Person,
+  name: OperationName,
+  failed: Omit<FailedOperation, 'rule'>,
+): void {
+  const subject = refusedSubject(person, { ...failed, rule: operationRules[name] }, owners.facts);
+  if (subject !== undefined) refusals.note({ actor: person.name, action: 'request_refused', subject, reason: name });
 }
 
 /** Bounds the input of all open requests of a person, which stays in memory. */
@@ -121,7 +137,7 @@ async function answer(
   const context = { ...contextFor(options, caller), ...ports };
   const input = request.body === undefined ? {} : request.body;
   checkInput(name, input);
-  const run = async (within: PersonContext): Promise<unknown> => {
+  const runToEnd = async (within: PersonContext): Promise<unknown> => {
     const running = byName[name](within, input as never);
     if (running instanceof Promise) return (await running) ?? null;
     for (let next = await running.next(); ; next = await running.next()) {
@@ -129,6 +145,18 @@ async function answer(
       await onProgress(next.value);
       await giveWay();
     }
+  };
+  const run = async (within: PersonContext): Promise<unknown> => {
+    const result = await runToEnd(within).catch((thrown: unknown) => {
+      const { code, where } = asPhotonError(thrown);
+      // A refused secret has its own record.
+      if (!where?.startsWith('secret/')) auditRefusal(options, caller.person, name, { code, input });
+      throw thrown;
+    });
+    // An operation that writes several records returns the error of each.
+    if (changes && Array.isArray(result) && result.some((one: Partial<Written>) => one.error?.code === 'store_denied'))
+      auditRefusal(options, caller.person, name, { code: 'store_denied', input });
+    return result;
   };
   const query = request.query as PageQuery;
   if (query.limit !== undefined || query.cursor !== undefined) {

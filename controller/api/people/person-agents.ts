@@ -31,12 +31,14 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Agents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type AgentCall, limitingStackOf, whyForbidden } from '#plan/access/authorize.ts';
+import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import type { AgentRelay } from './relay.ts';
 import type { Caller, Callers } from './callers.ts';
 import { type RootAccess, seeRoles } from './person-store.ts';
 
 export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
   relay: AgentRelay;
+  refusals: Refusals;
 }
 
 type Asker = Pick<Caller, 'person' | 'signal'>;
@@ -81,15 +83,20 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
 
 /** Returns the certificate with which the controller makes this one request for the person. Throws `api_denied` and `not_found`. */
 async function identityFor(access: AgentAccess, { person, signal }: Asker, path: string, isFiltered = false): Promise<ClientIdentity> {
-  const { clusterId, owners, relay, store } = access;
+  const { clusterId, owners, refusals, relay, store } = access;
   const call = callOf(path, isFiltered);
   if (!call) throw new PhotonError('not_found', 'agents answer no such request');
   const { function: asked, service = '' } = call;
   const hasGrant = (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
   const refusal = await owners.decide(person, (facts) => whyForbidden(person, { type: 'agent', ...call, hasGrant }, facts));
-  if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
   // Agents know no roles: they check only their node's policy.
-  return relay.identityOf(person.name, signal);
+  if (refusal === undefined) return relay.identityOf(person.name, signal);
+  // The refusal of an operation is audited under its name.
+  if (!isFiltered) {
+    const subject = service ? `service/${service}` : call.stack === undefined ? 'cluster' : `stack/${call.stack}`;
+    refusals.note({ actor: person.name, action: 'request_refused', subject, reason: asked === 'debug' ? 'exec, cp or debug' : asked });
+  }
+  throw new PhotonError('api_denied', refusal, { next: seeRoles });
 }
 
 /** Adds the routes that relay requests to agents, also for websockets: the listener passes those on like all others. */

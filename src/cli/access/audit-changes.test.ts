@@ -51,7 +51,10 @@ test('each change of a record has an audit record with the changed fields and th
     assert.doesNotMatch(await ctl('get audit-record -o json'), /geheim/);
     assert.equal((await listed('node/node-1'))[0]?.action, 'record_created');
     assert.equal((await listed('cluster'))[0]?.action, 'record_created');
-    assert.match(await ctl('audit list --subject service/web --action record_updated'), /\$\.replicas: 2 → 3; \$\.run\.env\.WORD/);
+    assert.match(await ctl('audit list --subject service/web -o wide'), /\$\.replicas: 2 → 3; \$\.run\.env\.WORD/);
+    const brief = await ctl('audit list --subject service/web');
+    assert.match(brief, / replicas, run\.env\.WORD\n.* \$\.replicas: 3 → 4\n/);
+    assert.doesNotMatch(brief, /.{160}/);
     assert.match(await ctl('audit verify'), /complete and unchanged/);
   } finally {
     await server.stop();

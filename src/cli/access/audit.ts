@@ -15,9 +15,9 @@ export function addAuditCommands(program: Command): void {
   audit
     .command('list')
     .option('--since <time>', 'only records from this time on, or of the last duration, such as 1h')
-    .option('--actor <actor>', 'only records of this actor, such as operator-anna@prod, token/ID or a node id')
+    .option('--actor <actor>', 'only records of this actor, such as anna, pipeline/NAME for a token, or a node id')
     .option('--subject <subject>', 'only records about this subject: service/web, token/ID, a node id, …')
-    .option('--action <action>', 'only this action, such as record_updated or node_joined')
+    .option('--action <action>', 'only this action, such as record_updated, request_refused or secret_read')
     .option('--limit <number>', 'at most this many records, the newest ones', positiveNumber)
     .run((context, options) => list(context, options));
   audit.command('verify').run((context) => verify(context));
@@ -28,6 +28,7 @@ async function list(context: Context, filter: AuditFilter): Promise<void> {
     const hidden = documents.length === 0 ? (await context.ops.listRecords({ kind: 'audit-record' })).length : 0;
     if (hidden > 0) context.terminal.err(`none of ${count(hidden, 'record')} matches the filters\n`);
     else await printDocuments(context, 'audit-record', documents);
+    if (documents.length > 0 && context.output === 'table') context.terminal.err('For whole texts and all changed values, add -o wide\n');
   });
 }
 

@@ -34,9 +34,12 @@ export function addCredentialCommands(program: Command, env: Environment): void 
     group.command('list').run(async (context) => printList(context, await context.ops[list]()));
     group.command(`${verb} <id>`).run(async (context, id) => {
       const ended: CredentialSummary & { remaining?: RemainingAccess } = await context.ops[end]({ id });
-      printResult(context, ended, ({ remaining }) => {
-        context.terminal.out(`${name} ${id} ${done}\n`);
-        if (remaining) printRemaining(context, 'this token', remaining);
+      printResult(context, ended, ({ remaining, user }) => {
+        context.terminal.out(`${name} ${ended.id} ${done}\n`);
+        if (!remaining) return;
+        printRemaining(context, 'this token', remaining);
+        const command = `photoncloud-ctl audit list --actor ${visible(user)}`;
+        context.terminal.err(`To see what ${visible(user)} did, and which secrets to replace (secret_read): ${command}\n`);
       });
     });
   }
@@ -58,7 +61,9 @@ function addCreateCommand(group: Command): void {
       if (!created) throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', { expected: personRoles.join(', ') });
       printResult(context, created, ({ ends_with: source, expires_at: end, id, login_command: login, roles, token, user }) => {
         if (source !== undefined)
-          terminal.err(`This token is revoked with the token ${visible(source)} that you use. For one that stays, log in as a user.\n`);
+          terminal.err(
+            `If the token ${visible(source)} that you use is ever revoked, this one ends too. For one that stays, log in as a user.\n`,
+          );
         printLoginCommand(context, 'To log in on another machine', 'token', login);
         terminal.err(`token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
         terminal.out(`${token}\n`);

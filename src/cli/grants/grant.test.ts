@@ -81,7 +81,7 @@ test('a confirmed grant is written in the transaction of its service, and audite
     granted_at: '2026-12-01T00:00:00.000Z',
   });
   assert.equal((await stored(context, 'grant'))?.modRevision, (await stored(context, 'service'))?.modRevision);
-  await expect(run(context, ['audit', 'list']), 0, /host_access_granted +grant\/web .*none → "write:\/run\/docker.sock"/);
+  await expect(run(context, ['audit', 'list', '-o', 'wide']), 0, /host_access_granted +grant\/web .*none → "write:\/run\/docker.sock"/);
   await expect(run(context, ['why', 'web']), 0, /asks for the Docker socket.*spec_sha256 is \w{64}.*granted by anna@ops-1.*for this spec/s);
   await expect(run(context, ['describe', 'service', 'web']), 0, /Grant:\n.*\n +web +write:/);
 });
@@ -173,7 +173,7 @@ test('a revocation needs a confirmation; after it, an unchanged service and a ru
   await refused(context, () => run(context, ['delete', 'grant', 'web']), /grant revoke web/);
   await expect(run(deployerOf(context), ['grant', 'revoke', 'web', '--yes']), 1);
   await expect(run(context, ['grant', 'revoke', 'web', '--yes']), 0, /grant\/web deleted/);
-  await expect(run(context, ['audit', 'list']), 0, /host_access_revoked +grant\/web .*"write:\/run\/docker.sock" → none/);
+  await expect(run(context, ['audit', 'list', '-o', 'wide']), 0, /host_access_revoked +grant\/web .*"write:\/run\/docker.sock" → none/);
   await refused(context, () => apply(context, [job]), /--allow-host-access/);
   await refused(context, () => run(context, ['job', 'run', 'web']), /grant add web/);
   await refused(context, () => apply(context, [{ kind: 'JobRun', service: 'web', run_id: 'one' }]), /--allow-host-access/);

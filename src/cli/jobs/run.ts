@@ -33,7 +33,7 @@ export function addRunCommand(program: Command, { env, streams }: { env: Environ
         return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
       } catch (thrown) {
         if (!NotAttached.is(thrown)) throw thrown;
-        printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
+        printWarnings(context, { warnings: [`the command runs, but gets no input and no terminal: ${thrown.message}`] });
         return run(context, input, allowHostAccess);
       }
     });

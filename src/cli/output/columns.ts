@@ -38,8 +38,8 @@ type CellOf<R> = (record: R, view: View, ids: readonly string[], lease: string) 
 /** The name of a field that a cell shows as it is; a list with commas. */
 type Field<R> = { [N in keyof R]-?: R[N] extends string | number | readonly string[] | undefined ? N : never }[keyof R] & string;
 
-/** By their titles, in their order. A column in `{ wide: … }` appears only with -o wide. */
-type Columns<R> = Record<string, Field<R> | CellOf<R> | { wide: Field<R> | CellOf<R> }>;
+/** By their titles, in their order. A column in `{ wide: … }` appears only with -o wide, unless it has a `brief` form. */
+type Columns<R> = Record<string, Field<R> | CellOf<R> | { wide: Field<R> | CellOf<R>; brief?: CellOf<R> }>;
 
 const stateTones: Record<string, Tone> = {
   ready: 'good',
@@ -122,6 +122,16 @@ function changesText({ changes = [], more_changes: more }: t.AuditRecord): strin
   const texts = changes.map(({ path, before = 'none', after = 'none' }) => `${path}: ${before} → ${after}`);
   return [...texts, ...(more === undefined ? [] : [`${more} more`])].join('; ');
 }
+
+const briefWidth = 40;
+
+/** Formats the changes as `changesText` if they are short, and otherwise names only their fields. */
+function briefChanges(record: t.AuditRecord): string {
+  const text = changesText(record);
+  return text.length <= briefWidth ? text : cut((record.changes ?? []).map(({ path }) => path.replace('$.', '')).join(', '), briefWidth);
+}
+
+const briefName = (name: string): string => cut(name.replace(/^spiffe:\/\/photoncloud\/[^/]+\//, ''), briefWidth);
 
 /** Returns the program that a service runs: its image, or the command line of a process. */
 export function programOf(run: t.Run | undefined): string {
@@ -444,13 +454,13 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   'audit-record': {
     AT: 'at',
     ACTION: 'action',
-    SUBJECT: 'subject',
-    ACTOR: 'actor',
+    SUBJECT: { wide: 'subject', brief: (r) => briefName(r.subject) },
+    ACTOR: { wide: 'actor', brief: (r) => briefName(r.actor) },
     RESULT: (r) => ({ text: r.result, ...(r.result === 'refused' && { tone: 'bad' as const }) }),
-    REASON: 'reason',
+    REASON: { wide: 'reason', brief: (r) => cut(r.reason ?? '', briefWidth) },
     COUNT: { wide: (r) => String(r.count ?? 1) },
     RECORD: { wide: (r) => `${r.writer}/${r.seq}` },
-    CHANGES: changesText,
+    CHANGES: { wide: changesText, brief: briefChanges },
   },
   'audit-head': { WRITER: 'writer', NAME: 'name', RECORDS: (r) => String(Number(r.seq)) },
 };
@@ -465,8 +475,11 @@ export function recordTable(
   view: View,
   wide: boolean,
 ): { header: string[]; rows: TableRow[] } {
-  const shown = Object.entries(columns[kind] as unknown as Columns<Fields>).filter(([, column]) => wide || typeof column !== 'object');
-  const cells = shown.map(([, column]) => cellOf(typeof column === 'object' ? column.wide : column));
+  const shown = Object.entries(columns[kind] as unknown as Columns<Fields>).flatMap(([title, column]) => {
+    const form = typeof column === 'object' ? column[wide ? 'wide' : 'brief'] : column;
+    return form === undefined ? [] : [[title, cellOf(form)] as const];
+  });
+  const cells = shown.map(([, cell]) => cell);
   return { header: shown.map(([title]) => title), rows: records.map((one) => rowOf(kind, one, cells, view)) };
 }
 

@@ -144,7 +144,7 @@ test('run gives a deployer no input, and says so', async () => {
   const agents = new MemoryAgents();
   const context = await shop({ openAgents: agents.openAgents });
   await settle(context, ctl({ ...deployerOf(context), signal: AbortSignal.abort() }, 'run', 'db', 'sh'));
-  assert.match(context.printed.err, /the command gets no input and no terminal: this needs the role operator/);
+  assert.match(context.printed.err, /the command runs, but gets no input and no terminal: this needs the role operator/);
   assert.equal(agents.opened, 0);
 });
 
@@ -183,7 +183,7 @@ async function runFailing(failure: PhotonError) {
 test('if the agent refuses the connection, run deletes its job, and runs the command without input', async () => {
   const { result, said } = await runFailing(new PhotonError('policy_refused', 'policy.exec'));
   assert.equal(result, 130);
-  assert.match(said, /the command gets no input and no terminal: policy.exec/);
+  assert.match(said, /the command runs, but gets no input and no terminal: policy.exec/);
 });
 
 test('if the connection fails for another reason, run deletes its job, and fails', async () => {

@@ -211,6 +211,11 @@ export function gitSecret(stack: string, kind: (typeof gitSecretKinds)[number]):
   return { scope: stack, name: `git:${kind}` };
 }
 
+/** Checks whether a secret is the token or the deploy key of a repository. Operations pass these only to builders. */
+export function isGitLogin({ name, scope }: SecretId): boolean {
+  return name === gitSecret(scope, 'token').name || name === gitSecret(scope, 'key').name;
+}
+
 export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
   const stack = stackOfScope(scope);
   return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');

@@ -136,16 +136,24 @@ export function listApiTokens(context: CredentialsContext): Promise<CredentialSu
 }
 
 /**
- * Revokes an API token. That also ends its open requests, its sessions and its open invitations; for a pipeline's token, also the tokens
- * that it has created. Throws `not_found` and `api_denied`.
+ * Revokes an API token, by its id or its name. That also ends its open requests, its sessions and its open invitations; for a pipeline's
+ * token, also the tokens that it has created. Throws `not_found`, `api_denied`, and `invalid_argument` if several tokens have the name.
  * @role viewer for stacks, changes
  */
 export async function revokeApiToken(
   context: CredentialsContext,
   { id }: { id: string },
 ): Promise<CredentialSummary & { remaining: RemainingAccess }> {
-  const revoked = await end(context, 'token', id);
-  return { ...revoked, remaining: await remainingAccess(context, { token: id }) };
+  // A name that looks like an id must not divert the revocation of another token.
+  const named = isId(id)
+    ? []
+    : (await list(context, 'token')).filter(({ name, user }) => id === name || (id === user && user === `pipeline/${name}`));
+  if (named.length > 1)
+    throw new PhotonError('invalid_argument', `${named.length} tokens have the name ${id}; none was revoked`, {
+      expected: `one of ${named.map((one) => `${one.id} (${one.user})`).join(', ')}`,
+    });
+  const revoked = await end(context, 'token', named[0]?.id ?? id);
+  return { ...revoked, remaining: await remainingAccess(context, { token: revoked.id }) };
 }
 
 /** Lists the sessions that the caller may see. @role viewer for stacks */
@@ -188,6 +196,8 @@ export async function createLoginLink(context: CredentialsContext): Promise<{ ur
   return { url: `${url}/login#${secret}`, controllers, expires_at: record.expires_at ?? '' };
 }
 
+const isId = (text: string): boolean => /^[0-9a-f]{16}$/.test(text);
+
 function isVisible(record: Credential, holder: Holder): boolean {
   return owns(holder, record) || manages(holder, []);
 }
@@ -205,11 +215,13 @@ async function list(context: CredentialsContext, type: CredentialType): Promise<
 
 async function end(context: CredentialsContext, type: CredentialType, id: string): Promise<CredentialSummary> {
   const { credentials, holder } = context.logins;
-  const stored = /^[0-9a-f]{16}$/.test(id) ? (await credentials.find(type, id))?.record : undefined;
+  const stored = isId(id) ? (await credentials.find(type, id))?.record : undefined;
   const record = stored && ((await credentials.current(stored)) ?? stored);
   // The message has no id: it may be the whole secret.
   if (!record || !isVisible(record, holder))
-    throw new PhotonError('not_found', `there is no ${type} with this id`, { next: `See: photoncloud-ctl ${type} list` });
+    throw new PhotonError('not_found', `there is no ${type} with this id${type === 'token' ? ' or name' : ''}`, {
+      next: `See: photoncloud-ctl ${type} list`,
+    });
   if (!owns(holder, record) && !manages(holder, record.roles))
     throw new PhotonError('api_denied', `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`);
   // A passkey of version 1.0.0 belongs to a token or a certificate, which stays a way to log in.

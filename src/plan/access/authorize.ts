@@ -203,7 +203,10 @@ function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): stri
   const isOfStack = call.stack !== undefined;
   if (isOfStack && (service === undefined || !hasRole(person, role, call.stack))) return lackOf(person, role, call.stack);
   const lack = lackOf(person, role);
-  if (lack === undefined || stacksWith(person, role).length === 0) return lack;
+  if (lack === undefined) return undefined;
+  const own = service === undefined || (role === 'operator' && hasGrant) ? undefined : limitingStackOf(person, service, facts);
+  if (own !== undefined && !hasRole(person, role, own)) return lackOf(person, role, own);
+  if (stacksWith(person, role).length === 0) return lack;
   const scope = stackScopeOf(person, role, facts);
   if (volume !== undefined)
     return scope.hasVolume(volume) ? undefined : `the volume ${volume} is outside the stacks in which you are ${role}`;

@@ -115,13 +115,19 @@ export class Vault {
     }
   }
 
-  /** Reads a version for a user, by default the current one. The read is in the audit log before it is returned. Throws as `value`. */
-  async read(id: SecretId, asked: string | undefined, actor: string): Promise<{ version: string; value: Buffer }> {
+  /**
+   * Reads a version for a user, by default the current one. The read is in the audit log before it is returned. `isShown`: the user may get
+   * the value. Throws as `value`.
+   */
+  async read(id: SecretId, asked: string | undefined, actor: string, isShown = true): Promise<{ version: string; value: Buffer }> {
     const path = repositoryPathIn(id);
     const version = path === undefined ? (asked ?? (await this.current(id))) : 'derived';
     if (version === undefined) throw missing(id);
     const value = path === undefined ? await this.value({ ...id, version }) : Buffer.from(await this.repositoryPassword(path));
-    await this.#retry(id, () => this.#commit([], { actor, action: 'secret_read', subject: secretTitle(id), reason: `version ${version}` }));
+    const act = isShown
+      ? { action: 'secret_read', reason: `version ${version}` }
+      : { action: 'secret_used', reason: 'not shown to the user' };
+    await this.#retry(id, () => this.#commit([], { ...act, actor, subject: secretTitle(id) }));
     return { version, value };
   }
 

@@ -74,8 +74,8 @@ export const accessTexts: CommandTexts = {
   'token list': { summary: 'list your tokens; for an operator, all', examples: { 'See when tokens expire': 'token list' } },
   'token revoke': {
     summary: 'revoke a token, and the logins that came from it',
-    args: { id: 'id of the token, from `token list`' },
-    examples: { 'Revoke a leaked token': 'token revoke 3f9a1c0e5b7d2a64' },
+    args: { id: 'id or name of the token, from `token list`' },
+    examples: { 'Revoke a leaked token': 'token revoke 3f9a1c0e5b7d2a64', 'Revoke the token named ci': 'token revoke ci' },
   },
   session: { summary: 'list and end the sessions of users', guides: ['users'] },
   'session list': { summary: 'list your sessions; for an operator, all', examples: { 'See which users are logged in': 'session list' } },
@@ -102,9 +102,11 @@ export const accessTexts: CommandTexts = {
   audit: { summary: 'read the audit log: which user changed what', guides: ['audit-log'] },
   'audit list': {
     summary: 'list the audit log, oldest first',
+    text: 'List changes, logins, shells, reads of secrets and refused requests, oldest first. Reading logs or records leaves no record.\nAfter `secret_read`, the actor may know the value. With `secret_used`, the cluster used a git token or deploy key for the actor, and did not show it.',
     examples: {
       'See which user changed a service': 'audit list --subject service/shop-web',
       'See what a user did in the last day': 'audit list --actor anna --since 24h',
+      'See which secrets the token bob has read': 'audit list --actor pipeline/bob --action secret_read',
     },
   },
   'audit verify': {

@@ -1,0 +1,36 @@
+// Decides which failed operations of a user the audit log records as refused. Pure.
+// Guarantees: of an input, only the name of a stack, a service or a volume is recorded.
+import type { OperationRule } from '#model/access/operation-rules.ts';
+import type { ErrorCode } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
+import { type AccessFacts, stackScopeOf } from '#plan/access/authorize.ts';
+import { type Person, roleIn } from '#plan/access/person.ts';
+
+export interface FailedOperation {
+  rule: OperationRule;
+  /** Absent if the role was refused before the input was read. */
+  input?: unknown;
+  code: ErrorCode;
+}
+
+/** The fields by which inputs name their subject, with its kind. */
+const subjectFields = { service: 'service', job: 'service', subject: 'service', subjects: 'service', volume: 'volume', stack: 'stack' };
+
+/** Returns the subject of the audit record; undefined if the failure is no refusal, or only that of a list for viewers. */
+export function refusedSubject(person: Person, { code, input, rule }: FailedOperation, facts: AccessFacts): string | undefined {
+  const named = Object.entries(subjectFields).flatMap(([field, kind]) =>
+    [isObject(input) ? input[field] : undefined].flat().flatMap((text) => {
+      const name = typeof text === 'string' ? /^(?:service\/)?([\w.-]{1,128})$/.exec(text)?.[1] : undefined;
+      return name === undefined ? [] : [{ kind, name }];
+    }),
+  );
+  const scope = stackScopeOf(person, 'viewer', facts);
+  const isSeen = ({ kind, name }: { kind: string; name: string }): boolean =>
+    roleIn(person) !== undefined || (kind === 'volume' ? scope.hasVolume(name) : scope.hasStack(name) || scope.hasService(name));
+  const hidden = named.find((one) => !isSeen(one));
+  const isDenied = code === 'api_denied' || code === 'store_denied';
+  // To the user, the records of other stacks do not exist.
+  const subject = isDenied ? (hidden ?? named[0]) : code === 'not_found' ? hidden : undefined;
+  if (subject) return `${subject.kind}/${subject.name}`;
+  return isDenied && (rule.changes || rule.role !== 'viewer') ? 'cluster' : undefined;
+}

@@ -92,7 +92,7 @@ test('after a power cut of the primary, one database returns to the last write b
   await on.sql('DROP TABLE rows');
   const { archive_problems: problems, windows } = await archivedOn(cluster.first);
   assert.deepEqual([problems, windows.length], [[], 1]);
-  await on.ctl('db', 'restore', 'main', '--at', beforeFailover, '-d', 'app_shop');
+  await on.ctl('db', 'restore', '--yes', 'main', '--at', beforeFailover, '-d', 'app_shop');
   assert.equal(await on.sql(rows), 'single before');
 });
 
@@ -105,10 +105,10 @@ test("a new server gets the second before a DROP TABLE from a member's archive, 
 });
 
 test('while the machine of slot 0 is off, the two others restore the server, and the machine returns as a standby', async () => {
-  const refused = await cluster.admin.ctl(['db', 'restore', 'main', '--at', beforeDrop]);
+  const refused = await cluster.admin.ctl(['db', 'restore', '--yes', 'main', '--at', beforeDrop]);
   assert.equal(refused.code, 2, refused.stderr);
   assert.match(refused.stderr, /does not report.*db restore main --at \S+ --machine-is-off/s);
-  await on.ctl('db', 'restore', 'main', '--at', beforeDrop, '--machine-is-off');
+  await on.ctl('db', 'restore', '--yes', 'main', '--at', beforeDrop, '--machine-is-off');
   assert.deepEqual([await rowsOfApp(), await readyMembers()], ['single before after', 2]);
   await home.boot();
   assert.notEqual(await on.redundant(), home.name);
@@ -116,7 +116,7 @@ test('while the machine of slot 0 is off, the two others restore the server, and
 
 test('a restore to a time before the replicas ends with three members, whose archives continue', async () => {
   const since = new Date().toISOString();
-  await on.ctl('db', 'restore', 'main', '--at', beforeReplicas);
+  await on.ctl('db', 'restore', '--yes', 'main', '--at', beforeReplicas);
   assert.deepEqual([await rowsOfApp(), await readyMembers()], ['single', 3]);
   await archivesSince(since, [0, 1, 2]);
   assert.deepEqual((await on.server()).archive_problems, []);
@@ -138,7 +138,7 @@ test('after the loss of all machines, one new machine restores a write that the 
   });
   assert.match(printed, /main has 1 of 3 members.*main has the data of its last dump/s);
   assert.equal(await rowsOfApp(), 'single');
-  await on.ctl('db', 'restore', 'main', '--at', at);
+  await on.ctl('db', 'restore', '--yes', 'main', '--at', at);
   assert.equal(await rowsOfApp(), 'single last');
   assert.deepEqual((await archivedOn(spare)).archive_problems, []);
 });

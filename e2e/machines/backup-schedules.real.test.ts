@@ -106,7 +106,7 @@ test("without settings, a stack's volume and directory are backed up; a bind mou
   await sh(`photoncloud-ctl backup exclude /srv/media; photoncloud-ctl backup include /srv/posters; ${deploy}`);
   assert.equal(await reported(), null);
   await backupsOf('home-films', (record) => record.saved_sources?.includes('/srv/posters') && isReadable(record));
-  await sh('echo later | tee /srv/{home/config,media,posters}/file; photoncloud-ctl backup restore home-films');
+  await sh('echo later | tee /srv/{home/config,media,posters}/file; photoncloud-ctl backup restore --yes home-films');
   assert.equal(await sh('cat /srv/{home/config,media}/file; ls /srv/posters'), 'saved\nlater\n');
 });
 

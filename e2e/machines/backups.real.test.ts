@@ -54,7 +54,7 @@ test('files are saved in S3, checked, and restored with owners, links and attrib
   assert.match(await on.ctl(['backup', 'verify', 'files']), /is readable, but not verified/);
   assert.match(await on.ctl(['backup', 'list', 'files']), /files\/0 .* changing files .* s3 +readable .* ago/);
   await first.must(`${data}; echo two >a; touch later`);
-  await on.ctl(['backup', 'restore', 'files']);
+  await on.ctl(['backup', 'restore', '--yes', 'files']);
   assert.equal(await first.must(list), saved);
   assert.equal(await first.must('cat /var/lib/docker/volumes/files-data.outdated-*/_data/a'), 'two\n');
   await on.nothingIsLeft();
@@ -93,7 +93,7 @@ test('an agent that is killed during a dump removes its container, and the backu
   await waitFor('the dump', () => on.inside('slow', 'ls /data/tried'));
   await first.must('kill -KILL $(systemctl show --value --property=MainPID photoncloud-agent)');
   await running;
-  await on.ctl(['backup', 'restore', 'slow']);
+  await on.ctl(['backup', 'restore', '--yes', 'slow']);
   assert.equal(await on.inside('slow', 'cat /data/loaded'), 'rows\n');
   await on.nothingIsLeft();
 });
@@ -106,7 +106,7 @@ test('with a stop, the backup of a path has what the app writes when it ends', a
   assert.equal(await on.restic('still', 'dump latest /volumes/%2fsrv%2fstill/state'), 'closed\n');
   assert.equal(await cluster.first.must('ls /srv/backups/*/_/still/0/snapshots | wc -l'), '1\n');
   await on.inside('still', 'touch /data/later');
-  await on.ctl(['backup', 'restore', 'still']);
+  await on.ctl(['backup', 'restore', '--yes', 'still']);
   assert.match(
     await cluster.first.must('cd /srv; ls -A . still still.outdated-*'),
     /^\.:\nbackups\nstill\n\S+\n\nstill:\nstate\n\n\S+\nlater\nstate\n$/,

@@ -177,7 +177,7 @@ test('PostgreSQL 18 restores its own backup, and one of version 15, into its dat
   const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
   for (const id of [[], [backupOf15]]) {
     await sql('DELETE FROM orders');
-    await on.ctl('backup', 'restore', 'main', ...id);
+    await on.ctl('backup', 'restore', '--yes', 'main', ...id);
     assert.match(await sql('SELECT text, version() FROM orders'), /^first\|PostgreSQL 18/);
     await assertObjectsOfAdministrator();
   }
@@ -191,7 +191,7 @@ test('PostgreSQL 18 is restored to a point in time, from a directory', async () 
   const at = (await sql('SELECT clock_timestamp()')).trim();
   await sql('DROP TABLE orders CASCADE');
   await archived(new Date().toISOString());
-  await on.ctl('db', 'restore', 'main', '--at', at);
+  await on.ctl('db', 'restore', '--yes', 'main', '--at', at);
   assert.match(await sql('SELECT text, version() FROM orders'), /^first\|PostgreSQL 18/);
 });
 
@@ -201,7 +201,7 @@ test('a backup from before an upgrade is restored into the new volume', async ()
   await cluster.first.must('docker tag localhost/mariadb:10 localhost/mariadb:12');
   await on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:12');
   await sql('DELETE FROM posts');
-  await on.ctl('backup', 'restore', 'maria', id);
+  await on.ctl('backup', 'restore', '--yes', 'maria', id);
   assert.equal(await sql('SELECT * FROM shown'), 'post\n');
 });
 

@@ -41,7 +41,7 @@ async function roundTrip(
   await on.ctl(['backup', 'run', name]);
   assert.match(await on.ctl(['backup', 'list', name]), / dump /);
   await on.inside(name, change);
-  await on.ctl(['backup', 'restore', name]);
+  await on.ctl(['backup', 'restore', '--yes', name]);
   return (await patiently(read)).trim();
 }
 
@@ -119,7 +119,7 @@ test('if one database does not load, verify fails, and a restore gives back the 
   await on.ctl(['backup', 'run', 'gis']);
   assert.match(await on.fails(['backup', 'verify', 'gis']), /loads only in part: the database bad is incomplete/);
   await on.inside('gis', asPostgres('DROP DATABASE good'));
-  assert.match(await on.fails(['backup', 'restore', 'gis']), /only partly restored \(the database bad is incomplete/);
+  assert.match(await on.fails(['backup', 'restore', '--yes', 'gis']), /only partly restored \(the database bad is incomplete/);
   assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
 });
 
@@ -275,7 +275,7 @@ test('SQLite in an image without its tools is verified, and keeps an invariant a
   await on.ctl(['backup', 'verify', 'notes']);
   assert.match(await on.ctl(['backup', 'list', 'notes']), / SQLite, other files changing .* verified /);
   await on.inside('notes', 'rm /data/*');
-  await on.ctl(['backup', 'restore', 'notes']);
+  await on.ctl(['backup', 'restore', '--yes', 'notes']);
   const read = `PRAGMA integrity_check; SELECT count(*), sum(balance), max(balance) >= ${acknowledged} FROM accounts`;
   assert.equal(await first.must(inNotes(`stat -c '%n %u' *; sqlite3 state '${read}'`)), 'note 0\nstate 12\nok\n100000|0|1\n');
   await on.nothingIsLeft();

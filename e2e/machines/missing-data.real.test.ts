@@ -45,8 +45,10 @@ async function critical(subject: string, reason: string): Promise<(words: string
   );
   assert.equal(found.severity, 'critical');
   const { stdout } = await first.run(`photoncloud-ctl why ${subject}`);
-  return (words) =>
-    ctl(new RegExp(`photoncloud-ctl (${words}[^;\\n]*)`).exec(stdout)?.[1]?.replace('NAME', 'rescued') ?? assert.fail(stdout));
+  return (words) => {
+    const advised = new RegExp(`photoncloud-ctl (${words}[^;\\n]*)`).exec(stdout)?.[1] ?? assert.fail(stdout);
+    return ctl(advised.replace('NAME', 'rescued').replace(/^(?:backup restore|volume choose)/, '$& --yes'));
+  };
 }
 
 /** Ends the containers of these services, and runs a script before the agent sees that. */

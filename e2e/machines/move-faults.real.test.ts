@@ -196,7 +196,7 @@ test('a cancel in the last pass of a drain returns the service to the draining n
   await open(source, 'rsync');
   const printed = await ctl('node', 'drain', source.name, '--wait=300s');
   t.diagnostic(printed);
-  assert.match(printed, /drained: nothing is left on it/);
+  assert.match(printed, /drained: nothing in use is left on it/);
   await assertWhole(target);
   await ctl('node', 'uncordon', source.name);
 });

@@ -54,7 +54,7 @@ test('a running server gets an archive with the first target, without a restart,
   assert.match(await ctl('db list'), /^main can be restored from \S+ to \S+$/m);
   assert.equal(await machine.must(`echo ${containerOf('main')}`), container);
   for (const at of ['1 day ago', '2100-01-01']) {
-    const { code, stderr } = await machine.run(`photoncloud-ctl db restore main --at '${at}'`);
+    const { code, stderr } = await machine.run(`photoncloud-ctl db restore --yes main --at '${at}'`);
     assert.equal(code, 2, stderr);
     assert.match(stderr, /does not have that time.*Choose a time from/s);
   }
@@ -75,7 +75,7 @@ test('a stalled archive sends an alert, and catches up without a gap', async () 
 
 test('one database is restored, and the other one keeps its later writes', async () => {
   await asApp('shop', "CREATE TABLE later AS SELECT 'kept'");
-  const [, kept = ''] = /in the database (\w+)/.exec(await ctl(`db restore main --at '${beforeDrop}' -d app_shop`)) ?? [];
+  const [, kept = ''] = /in the database (\w+)/.exec(await ctl(`db restore --yes main --at '${beforeDrop}' -d app_shop`)) ?? [];
   assert.deepEqual(
     [await asApp('shop', count), await asApp('blog', count), await shell('main', kept, 'TABLE later')],
     ['167', '168', 'kept'],
@@ -88,7 +88,7 @@ test('one database is restored, and the other one keeps its later writes', async
 });
 
 test('after a restore in place, the rotated password works, the previous data stays, and the archive continues after a gap', async () => {
-  await ctl(`db restore main --at '${beforeDrop}'`);
+  await ctl(`db restore --yes main --at '${beforeDrop}'`);
   assert.deepEqual([await asApp('shop', count), await asApp('blog', count)], ['167', '167']);
   assert.match(await machine.must('docker volume ls --quiet'), /^main-data\.outdated-/m);
   const { archive_problems: problems, windows } = await archived();
@@ -110,7 +110,7 @@ test('after the loss of all machines, the archive has the writes after the last 
   );
   assert.equal(await asApp('shop', count), '167');
   await archived();
-  await ctl(`db restore main --at '${at}'`);
+  await ctl(`db restore --yes main --at '${at}'`);
   assert.equal(await asApp('shop', count), '168');
 });
 

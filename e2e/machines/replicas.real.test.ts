@@ -134,7 +134,7 @@ test('a restored backup replaces the data of all members', async () => {
   await on.ctl('backup', 'target', 'add', 'disk', '/srv/backups');
   await on.ctl('backup', 'run', 'main');
   await on.sql('DROP TABLE writes');
-  await on.ctl('backup', 'restore', 'main');
+  await on.ctl('backup', 'restore', '--yes', 'main');
   await on.redundant();
   await on.assertNoWriteIsLost(writer);
 });

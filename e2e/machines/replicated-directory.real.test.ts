@@ -138,7 +138,7 @@ test('each machine backs up its copy without the key, and a restore on one machi
   assert.equal(volumes.match(/^shared_state .* - +- +-$/gm)?.length, 2);
   await inApp(one, 'rm note.txt; echo later >later.txt');
   await becomes(two, 'ls later.txt note.txt 2>/dev/null || true', 'later.txt');
-  t.diagnostic(await ctl('backup', 'restore', 'shared-sync/0'));
+  t.diagnostic(await ctl('backup', 'restore', '--yes', 'shared-sync/0'));
   for (const machine of [one, two]) await becomes(machine, 'cat note.txt; ls later.txt 2>/dev/null || true', 'from node-2');
   // An earlier test has caused the refused call.
   assert.doesNotMatch(await problems(), /^ +\w+\/shared\S*: (?!call_denied)/m);

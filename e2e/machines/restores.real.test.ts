@@ -68,14 +68,14 @@ test('a restore to a time, to a new volume and in place keeps what it replaces; 
   await save(second, 'notes', 'two');
   await inside(second, 'notes', 'echo unsaved >/data/row');
   const container = await containerOf(second, 'notes');
-  const failed = await first.run('photoncloud-ctl backup restore notes --at 2020-01-01');
+  const failed = await first.run('photoncloud-ctl backup restore --yes notes --at 2020-01-01');
   assert.equal(failed.code, 1);
   assert.match(failed.stdout + failed.stderr, /has no backup of 2020-01-01/);
   await ctl(`backup restore notes --at ${at} --as earlier`);
   assert.equal(await rowsIn(second, 'earlier'), 'one\n');
   assert.equal(await containerOf(second, 'notes'), container);
 
-  await ctl('backup restore notes');
+  await ctl('backup restore --yes notes');
   assert.equal(await inside(second, 'notes', 'cat /data/row'), 'two\n');
   assert.equal(await rowsIn(second, 'notes.outdated-*'), 'unsaved\n');
 });
@@ -84,9 +84,9 @@ test('the previous revision returns with its data, and not if the restore fails'
   const at = await save(second, 'notes', 'schema-1');
   await cluster.admin.apply([withData('notes', {}, { env: { VERSION: '2' } })], '--wait');
   await inside(second, 'notes', 'echo schema-2 >/data/row');
-  assert.equal((await first.run('photoncloud-ctl backup restore notes --at 2020-01-01 --to-revision 1')).code, 1);
+  assert.equal((await first.run('photoncloud-ctl backup restore --yes notes --at 2020-01-01 --to-revision 1')).code, 1);
   assert.equal(await inside(second, 'notes', 'echo "$VERSION"; cat /data/row'), '2\nschema-2\n');
-  await ctl(`backup restore notes --at ${at} --to-revision 1`);
+  await ctl(`backup restore --yes notes --at ${at} --to-revision 1`);
   assert.equal(await inside(second, 'notes', 'echo "$VERSION"; cat /data/row'), '\nschema-1\n');
 });
 
@@ -98,7 +98,7 @@ test('a machine whose agent is dead is not recovered; once it is off, recover an
   await setTimings(cluster.admin.ctl, { lease_s: 2, node_grace_s: 0 });
   await whyMatches('auto', /the machine still responds/);
   await setTimings(cluster.admin.ctl, { lease_s: longLeaseS, node_grace_s: 30 });
-  const refused = await first.run('photoncloud-ctl backup restore notes');
+  const refused = await first.run('photoncloud-ctl backup restore --yes notes');
   assert.match(refused.stderr, /its instance may still run/);
 
   await second.cutPower();
@@ -142,7 +142,7 @@ test('a drill restores the data from the file and the recovery key, names a back
   assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'schema-1\n');
   for (const line of ['backup run notes', 'cluster backup /tmp/drill.age --target nas'])
     assert.match((await nas.run(`photoncloud-ctl ${line} 2>&1`)).stdout, /is a drill/);
-  await ctl(`backup restore notes/0 ${/notes\/0: .*unconfirmed backups: (\w+)/.exec(output)?.[1] ?? assert.fail(output)}`, nas);
+  await ctl(`backup restore --yes notes/0 ${/notes\/0: .*unconfirmed backups: (\w+)/.exec(output)?.[1] ?? assert.fail(output)}`, nas);
   assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'newer\n');
   await nas.must('systemctl stop photoncloud-controller photoncloud-agent');
 });
@@ -151,7 +151,7 @@ test("a new machine in the place of the lost one restores that node's data when 
   await first.reinstall();
   await installPrograms(first);
   await restoreCluster(first);
-  await ctl(`backup restore notes --to ${first.name} --detach`);
+  await ctl(`backup restore --yes notes --to ${first.name} --detach`);
   await ctl('cluster confirm-restore');
   await waitFor('the restore', async () => /^notes\/0 +node-1 +node-1 +done/m.test(await ctl('volume moves')));
   assert.equal(await inside(first, 'notes', 'cat /data/row'), 'newer\n');

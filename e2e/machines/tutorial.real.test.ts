@@ -29,7 +29,7 @@ const varying = [/\d{4}-\d\d-\d\dT[\d:.]+Z/, /\b\d+(?:\.\d+)? ?(?:[smhd]|[KMG]?i
 const isRepeated = (command: string): boolean => /^(?:photoncloud-ctl \S+ list|curl)\b/.test(command);
 const literally = (text: string): string => text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
 const backupIn = (text: string): string => /^blog-db +saved (\w+)$/m.exec(text)?.[1] ?? '';
-const responses = { 'Access key id: ': s3Keys.access_key_id, 'Secret key: ': s3Keys.secret_access_key };
+const responses = { 'Access key id: ': s3Keys.access_key_id, 'Secret key: ': s3Keys.secret_access_key, 'Continue? [y/N] ': 'y' };
 
 let site: Site<['server', 'laptop']>;
 let scratch: Scratch | undefined;

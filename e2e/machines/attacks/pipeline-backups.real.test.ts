@@ -48,7 +48,7 @@ test('a hook that deletes all rows and keep.last of 1 leave the good backup of a
   for (let run = 0; run < 3; run++) await save();
   assert.equal(await count(), '0\n');
   await assert.rejects(pipeline('backup target add near /srv/backups --min-retention 0'), /operator/);
-  await on.ctl(['backup', 'restore', 'shop-db', good]);
+  await on.ctl(['backup', 'restore', '--yes', 'shop-db', good]);
   assert.equal(await count(), '1\n');
 });
 

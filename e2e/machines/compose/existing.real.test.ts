@@ -141,7 +141,7 @@ test('a backup is restored into a volume that Docker Compose has created', async
   await ctl('backup', 'target', 'add', 'near', '/srv/backups');
   await ctl('backup', 'run', 'blog-anonymous');
   await sql(first, containerOf('blog-anonymous'), 'DELETE FROM rows');
-  await ctl('backup', 'restore', 'blog-anonymous');
+  await ctl('backup', 'restore', '--yes', 'blog-anonymous');
   await assertRows(first, 'blog', ['anonymous']);
 });
 

@@ -238,7 +238,7 @@ test('ctl why shows the progress and the end of a node drain', async () => {
     );
     return undefined;
   });
-  assert.match(done.actual.join(), new RegExp(`drained: ${worded(/nothing is left on it/).source}`));
+  assert.match(done.actual.join(), new RegExp(`drained: ${worded(/nothing in use is left on it/).source}`));
   await readable('node node-1', /desired +drained/, /drained/);
   await setNode('node-1', { intent: 'cordoned' });
   assert.match((await obstacle('node/node-1', 'cordoned')).found.advice, /uncordon node-1/);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
@@ -12,9 +13,51 @@ test('backup restore waits for its move, and its exit code says how that has end
     ] as const) {
       const context = testContext();
       await putUpdatedService(context, { privileged: true });
-      const running = ctl(context, 'backup', 'restore', 'notes', ...flags);
+      const running = ctl(context, 'backup', 'restore', 'notes', '--yes', ...flags);
       await restoreReaches(context, phase);
       assert.equal(await settle(context, running), code);
       assert.equal(context.printed.out.includes('notes has rolled back to revision 1'), code === 0 && flags.length > 0);
     }
+});
+
+test('without a terminal or --yes, a restore that replaces data starts nothing', async () => {
+  const context = testContext();
+  await putUpdatedService(context);
+  const before = await context.store.list('');
+  for (const flags of [[], ['--to-revision=1'], ['--machine-is-off']])
+    await assert.rejects(ctl(context, 'backup', 'restore', 'notes', ...flags), { code: 'unconfirmed', next: /--yes/ });
+  assert.deepEqual(await context.store.list(''), before);
+});
+
+test('at a terminal, a restore asks once, even if time passes, and then names the previous data', async () => {
+  const bare = testContext();
+  await putUpdatedService(bare);
+  const volumes = ['notes', 'other'].map((name) => ({
+    source: `${name}.outdated-20261201T000000000Z`,
+    mark: 'outdated' as const,
+    is_own: true,
+  }));
+  const questions: string[] = [];
+  const ask = async (question: string): Promise<string> => {
+    questions.push(question);
+    await bare.clock.advance(1000);
+    return questions.length === 1 ? 'y' : 'n';
+  };
+  const context = { ...bare, terminal: { ...bare.terminal, ask }, openAgents: new MemoryAgents({ home: { volumes } }).openAgents };
+  assert.equal(await ctl(context, 'backup', 'restore', 'notes', '--at=2h', '--detach'), 0);
+  assert.match(questions.join(), /^this replaces notes of notes\/0 with its newest backup up to .*--as NAME\nContinue\? \[y\/N\] $/);
+  const running = ctl(context, 'backup', 'restore', 'notes', `--at=${/up to (\S+Z)/.exec(questions.join())?.[1]}`);
+  await context.clock.until(() => context.printed.out.includes('already restoring'), 60_000, 'the second command');
+  await restoreReaches(context, 'done');
+  assert.equal(await settle(context, running), 0);
+  assert.match(context.printed.out, /kept in:\n {2}(notes\.outdated-\w+) on home\nTo find its files, run on home: .* inspect \1\n/);
+});
+
+test('a restore into a new volume does not ask, and says how to read that volume', async () => {
+  const context = testContext();
+  await putUpdatedService(context);
+  const running = ctl(context, 'backup', 'restore', 'notes', '--as=old');
+  await restoreReaches(context, 'done');
+  assert.equal(await settle(context, running), 0);
+  assert.match(context.printed.out, /run on home: sudo docker volume inspect old\n/);
 });

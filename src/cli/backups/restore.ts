@@ -1,11 +1,15 @@
 // backup restore: restores the data of a service, and with it a previous revision.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
+import { parseTime } from '#ops/access/audit.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
+import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { allowFlag, type GrantFlags, withConsent } from '#cli/output/host-access.ts';
-import { printResult, progressContext } from '#cli/output/result.ts';
+import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
+import { printPreviousData, readingAdvice } from '#cli/output/previous-data.ts';
+import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 export function addRestoreCommand(group: Command): void {
@@ -18,15 +22,18 @@ export function addRestoreCommand(group: Command): void {
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .option('--to-revision <revision>', 'also roll back to this revision, once the data is restored')
     .addOption(allowFlag())
+    .addOption(yesFlag())
     .option('--detach', 'do not wait', false)
-    .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, ...flags }) => {
-      const input = { slots, at, target, to, isMachineOff: machineIsOff };
+    .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, yes, ...flags }) => {
+      const input = { slots, at: at === undefined ? undefined : absoluteTime(context, at), target, to, isMachineOff: machineIsOff };
       if (toRevision !== undefined) {
         if (detach || (snapshot ?? as) !== undefined)
           throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');
-        return withRevision(context, { ...input, toRevision }, flags);
+        return withRevision(context, { ...input, toRevision }, yes, flags);
       }
-      const started = await context.ops.restoreBackup({ ...input, snapshot, as });
+      const started = await withConfirmation(context.terminal, yes, (confirm) =>
+        context.ops.restoreBackup({ ...input, snapshot, as, confirm }),
+      );
       printResult(context, started, ({ moves }) => {
         for (const { changed, move } of moves)
           context.terminal.out(
@@ -34,18 +41,31 @@ export function addRestoreCommand(group: Command): void {
           );
       });
       const [first] = started.moves;
-      return detach || !first ? exitCodes.done : showWait(context, context.ops.waitMove({ move: first.id }), 0);
+      if (detach || !first) return exitCodes.done;
+      const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
+      if (code !== exitCodes.done || printsData(context)) return code;
+      if (as === undefined) await printPreviousData(context, started.service);
+      else context.terminal.out(readingAdvice(first.move.volumes?.join(' ') ?? as, first.move.to));
+      return code;
     });
+}
+
+/** Returns the time of `--at`. A duration would mean a later time once the user has answered the question. */
+export function absoluteTime({ clock }: Context, at: string): string {
+  return timestamp(parseTime(at, clock.now(), '--at'));
 }
 
 const ifNotReturned = 'Run this command again only if rollout status shows that it has not: otherwise it restores once more';
 
-async function withRevision(context: Context, input: RestoreRevisionInput, flags: GrantFlags): Promise<number> {
+async function withRevision(context: Context, input: RestoreRevisionInput, yes: boolean, flags: GrantFlags): Promise<number> {
   const code = await withConsent(context, { ...flags, isStored: true }, (consent) =>
-    showWait(context, context.ops.restoreRevision({ ...input, ...consent }), 0),
+    withConfirmation(context.terminal, yes, (confirm) =>
+      showWait(context, context.ops.restoreRevision({ ...input, ...consent, confirm }), 0),
+    ),
   );
   const { terminal } = progressContext(context);
   if (code === exitCodes.done) terminal.out(`${input.slots} has rolled back to revision ${input.toRevision}\n`);
   else terminal.err(`restored slots stay stopped until the service has rolled back to the revision. ${ifNotReturned}\n`);
+  if (code === exitCodes.done) await printPreviousData(context, input.slots.replace(/\/.*/, ''));
   return code;
 }

@@ -25,6 +25,7 @@ test('an SFTP target keeps its host key at the same location, and needs one at a
   await putAs(context, keyOf('demo', 'backup-target', 'nas'), { name: 'nas', storage, created_at: '2026-12-01T00:00:00Z' });
   const add = (location: string) => ctl(context, 'backup', 'target', 'add', 'nas', location, '--keep-keys', '--min-retention', '9');
   assert.equal(await add(storage.location), 0);
+  assert.match(context.printed.out, /keep outside of the cluster: .*the recovery key.*\n.*cluster recovery-key\n$/);
   const saved = await readRecord(context, 'backup-target', ['nas']);
   assert.deepEqual([saved?.storage, saved?.min_retention_days], [storage, 9]);
   await assert.rejects(add('sftp://u@other/data'), /needs the server's public key/);

@@ -10,11 +10,15 @@ const coverage = [
   'By default, the controller schedules a daily backup of the named volumes of services; backup.schedule changes that.',
   'It schedules none for bind mounts, network file systems and volumes of jobs.',
   'To see the last backup of each volume: photoncloud-ctl volume list',
-  'To see why a volume has no schedule: photoncloud-ctl volume show NAME',
+  'To see the schedule of a volume, or why it has none: photoncloud-ctl volume show NAME',
   'To see backups that fail: photoncloud-ctl status',
 ].join('\n');
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, even if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
+const forRecovery = `
+The oldest S3 or SFTP target also gets the backup of the cluster's configuration. To check that: photoncloud-ctl doctor store
+To recover from the loss of the first machine, keep outside of the cluster: this location, its keys, and the recovery key that install has printed.
+If you do not have the recovery key, create a new one now: photoncloud-ctl cluster recovery-key`;
 
 export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Array>): void {
   const group = parent.command('target');
@@ -32,7 +36,7 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
       const given = { location, hostKey, region };
       const keys = keepKeys ? { keepKeys } : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
       const added = await context.ops.addBackupTarget({ name, force, skipTest, minRetentionDays: minRetention, ...given, ...keys });
-      const note = locationOf(location).type === 'directory' ? staysOnNode : '';
+      const note = locationOf(location).type === 'directory' ? staysOnNode : forRecovery;
       if (added.excluded.length > 0)
         context.terminal.err(
           `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,

@@ -8,9 +8,11 @@ import type { ListedServer } from '#ops/databases/servers.ts';
 import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { describePreviousData } from '#plan/databases/upgrade.ts';
-import { positiveNumber, waitFlag } from '#cli/core/command.ts';
+import { absoluteTime } from '#cli/backups/restore.ts';
+import { positiveNumber, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { allowFlag, withConsent } from '#cli/output/host-access.ts';
+import { allowFlag, withConfirmation, withConsent } from '#cli/output/host-access.ts';
+import { printPreviousData } from '#cli/output/previous-data.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { printResult, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
@@ -105,15 +107,18 @@ function addRestore(db: Command): void {
     .option('--as <name>', 'restore into a new server of this name, and leave SERVER as it is')
     .option('-d, --database <database>', 'restore only this database, as db list names it')
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
-    .runOnService(async (context, name, { as, at: time, database, machineIsOff }) => {
-      const started = await context.ops.startDatabaseRestore({ server: name, at: time, as, database, isMachineOff: machineIsOff });
+    .addOption(yesFlag())
+    .runOnService(async (context, name, { as, at: time, database, machineIsOff, yes }) => {
+      const input = { server: name, at: absoluteTime(context, time), as, database, isMachineOff: machineIsOff };
+      const started = await withConfirmation(context.terminal, yes, (confirm) => context.ops.startDatabaseRestore({ ...input, confirm }));
       const { at, kept_as: kept, server } = started;
       printWarnings(context, started);
       const { code } = await showChange(context, server, started);
       if (code !== exitCodes.done) return code;
-      const place = kept === undefined ? 'on its node; see: photoncloud-ctl volume list' : `in the database ${kept}`;
+      const place = kept === undefined ? 'on its node' : `in the database ${kept}`;
       const previous = as === undefined ? `; any previous data stays ${place}` : '';
       printText(context, started, () => `${database ?? server} has the data of ${at}${previous}\n`);
+      if ((as ?? kept) === undefined) await printPreviousData(context, server);
       return exitCodes.done;
     });
 }

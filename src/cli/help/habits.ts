@@ -37,6 +37,7 @@ export const habits: Readonly<Record<string, Habit>> = {
   update,
   rollback: use('stack rollback STACK', 'rollout undo SERVICE'),
   restore: use('backup restore SERVICE', 'db restore SERVER --at TIME'),
+  import: use('exec -T SERVICE COMMAND < DUMP', 'cp PATH SERVICE:PATH'),
   pull: use('stack pull STACK [SERVICE]'),
   push: use('image push IMAGE'),
   build: use('stack deploy STACK --build'),

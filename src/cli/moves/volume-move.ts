@@ -5,8 +5,11 @@ import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { MoveInput } from '#ops/moves/moves.ts';
 import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
+import { yesFlag } from '#cli/core/command.ts';
 import { ageOf } from '#cli/output/columns.ts';
+import { withConfirmation } from '#cli/output/host-access.ts';
 import { printChange, printResult, printTable, printText } from '#cli/output/result.ts';
+import { readingAdvice } from '#cli/output/previous-data.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 export function pathsFlag() {
@@ -74,8 +77,9 @@ function addCopyCommands(volume: Command): void {
   volume
     .command('choose <name>')
     .requiredOption('--node <node>', 'the node with that copy')
-    .run(async (context, name, { node }) => {
-      const started = await context.ops.chooseVolume({ name, node });
+    .addOption(yesFlag())
+    .run(async (context, name, { node, yes }) => {
+      const started = await withConfirmation(context.terminal, yes, (confirm) => context.ops.chooseVolume({ name, node, confirm }));
       printText(
         context,
         started,
@@ -88,7 +92,8 @@ function addCopyCommands(volume: Command): void {
     .requiredOption('--node <node>', 'the node with that copy')
     .run(async (context, name, as, { node }) => {
       const started = await context.ops.copyVolume({ name, as, node });
-      printText(context, started, () => `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`);
+      const mount = `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}`;
+      printText(context, started, () => `${mount}\n${readingAdvice(as, node)}`);
       return showWait(context, context.ops.waitMove({ move: started.id }), 0);
     });
 }

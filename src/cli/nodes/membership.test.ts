@@ -7,6 +7,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 const [rootPrint, issuingPrint] = ['a'.repeat(64), 'b'.repeat(64)];
@@ -282,13 +283,19 @@ test('a living node is deleted only after a drain, or with --force', async () =>
   await context.clock.advance(60_000);
   assert.equal(code, 3);
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'web', 'web-0') }]);
-  const conditions = [{ type: 'draining', reason: 'done', message: 'nothing is left on it', since }];
+  const conditions = [{ type: 'draining', reason: 'done', message: 'nothing in use is left on it', since }];
   await putAs(context, keyOf('demo', 'node', 'n'), { ...(await read<Node>(context, 'node', 'n')), conditions });
   code = undefined;
-  void ctl(context, 'node', 'leave', 'n', '--wait', '1m').then((ended) => (code = ended));
+  const volumes = [
+    { source: 'files', is_own: true, mark: 'outdated' as const },
+    { source: 'old', is_own: true },
+  ];
+  void ctl({ ...context, openAgents: new MemoryAgents({ n: { volumes } }).openAgents }, 'node', 'leave', 'n', '--wait', '1m').then(
+    (ended) => (code = ended),
+  );
   await context.clock.until(() => code !== undefined, 60_000, 'the end');
   assert.deepEqual([code, await read(context, 'node', 'n')], [0, undefined]);
-  assert.match(context.printed.err, /stop photoncloud-agent and/);
+  assert.match(context.printed.err, /stays on its machine.*: files \(outdated\), old \(unused\)\n.*: sudo photoncloud-ctl uninstall\n$/);
   assert.deepEqual(await acts(context), ['record_updated node/n', 'certificate_revoked node/n', 'node_left node/n']);
   await hold(context, 'n', []);
   assert.equal(await ctl(context, 'node', 'delete', 'n', '--force'), 0);

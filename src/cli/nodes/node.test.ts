@@ -11,7 +11,7 @@ import { planChanges } from '#ops/write/write.ts';
 
 const nodeKey = keyOf('demo', 'node', 'n');
 const since = '2026-12-01T00:00:00Z';
-const done: Condition = { type: 'draining', reason: 'done', message: 'nothing is left on it', since };
+const done: Condition = { type: 'draining', reason: 'done', message: 'nothing in use is left on it', since };
 const underWay: Condition = { ...done, reason: 'in_progress' };
 const plain: Node = { node_id: 'n', ip: '10.0.0.1', labels: { zone: 'a' }, state: 'active' };
 const web: Service = { name: 'web', ports: { http: 80 }, protocol: 'http', run: { image: 'x' } };

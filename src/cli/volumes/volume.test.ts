@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
@@ -38,6 +39,20 @@ test('list names the services of directories that each machine has for itself', 
   await putAs(context, keyOf('demo', 'volume', 'notes', '0'), volume);
   await ctl(context, 'volume', 'list');
   assert.match(context.printed.out, /^\/run\/notes +n1 +- +notes +no$/m);
+});
+
+test('list explains anonymous volumes', async () => {
+  const volumes = [{ source: 'shop_web.at.data_dc8f97c3', is_own: true }];
+  const context = { ...(await cluster()), openAgents: new MemoryAgents({ n1: { volumes } }).openAgents };
+  await ctl(context, 'volume', 'list');
+  assert.match(context.printed.err, /^note: NAME\.at\.PATH is an anonymous volume/);
+});
+
+test('show names the schedule of the backups', async () => {
+  const context = await cluster();
+  await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups');
+  await ctl(context, 'volume', 'show', 'db-data');
+  assert.match(context.printed.out, /^Schedule: +@daily \(UTC\)$/m);
 });
 
 test('show names the services, the data and the creator', async () => {

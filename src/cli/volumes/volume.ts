@@ -3,6 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { changingFilesNote } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes } from '#model/core/errors.ts';
+import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { VolumeEvent } from '#ops/volumes/read.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
@@ -16,6 +17,9 @@ import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 import { addMoveCommands } from '#cli/moves/volume-move.ts';
+
+const anonymousNote =
+  'note: NAME.at.PATH is an anonymous volume: the image declares a VOLUME at that path, or the compose file mounts one without a name. It keeps what the app writes there, and needs nothing from you\n';
 
 export function addVolumeCommands(program: Command): void {
   const volume = program.command('volume');
@@ -85,6 +89,7 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
     Services: `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`,
     'Data of': dataOf.join(', ') || 'no service',
     Backup: hasBackup ? `from ${row.backup_at}, ${age} old: ${content}` : undefined,
+    Schedule: row.backup_schedules?.join(', '),
     'No backups': row.no_backups,
     Checked: hasBackup ? checked || 'none' : undefined,
     'Created by': creator,
@@ -105,6 +110,7 @@ async function print(
   printResult(context, await follow(reading, (event) => notes.push(event)), (rows) => {
     terminal.out(render(rows));
     terminal.err(changingFilesNote(rows));
+    if (rows.some(({ volume }) => volumePrefixOf(volume) !== undefined)) terminal.err(anonymousNote);
   });
   for (const { message } of notes) terminal.err(`${paint(visible(message), 'warn', terminal.colour)}\n`);
   return notes.some(({ type }) => type === 'unanswered') ? exitCodes.failed : exitCodes.done;

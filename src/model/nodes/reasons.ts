@@ -210,7 +210,7 @@ export const nodeReasons = {
   /** `volumes`: those whose data is still there. */
   done: fact({ volumes: 'texts' }, ({ volumes }) =>
     volumes.length === 0
-      ? 'nothing is left on it; it can be removed'
+      ? 'nothing in use is left on it; it can be removed'
       : `nothing runs on it; it still has the data of ${volumes.join(', ')}`,
   ),
   // Why an instance is still on a draining node.

@@ -5,7 +5,7 @@ import type { DatabaseChange, Move } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { parseTime } from '#ops/access/audit.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
-import { prepareMove } from '#ops/moves/moves.ts';
+import { prepareMove, refuseUnconfirmed, unconfirmedReplacement } from '#ops/moves/moves.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { archivesOf, describeWindow, msOf, outsideWindow, type Point, windowsOf } from '#plan/backups/archives.ts';
 import { isRemote } from '#plan/backups/repository.ts';
@@ -30,6 +30,8 @@ export interface DatabaseRestoreInput {
   database?: string | undefined;
   /** The caller confirms that the machine of a lost node is off. */
   isMachineOff?: boolean | undefined;
+  /** The caller confirms that older data replaces the data in use. */
+  confirm?: boolean | undefined;
 }
 
 /** The result of `startDatabaseRestore`. */
@@ -44,7 +46,7 @@ export interface StartedRestore extends RequestedChange {
 
 /**
  * Makes the controller restore a PostgreSQL server, or one of its databases, to a point in time. The previous data stays. Throws
- * `invalid_argument`, `already_exists` and `conflict`.
+ * `invalid_argument`, `already_exists`, `conflict`, and without `confirm` `unconfirmed` if it replaces data on a node that reports.
  * @role operator, changes
  */
 export async function startDatabaseRestore(context: SecretsContext, input: DatabaseRestoreInput): Promise<StartedRestore> {
@@ -86,6 +88,11 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
     if (record) tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
   }
   const whole = database === undefined ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff)) : undefined;
+  if (as === undefined && !input.confirm) {
+    const [older, instead] = [`its state of ${at}`, 'restore with --as NAME'];
+    if (!whole) throw unconfirmedReplacement(`the database ${database} of ${name}`, older, instead);
+    refuseUnconfirmed(tables, whole.move, older, instead);
+  }
   if (isNew)
     checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { ...inherited, stopped: true }));
   const request = { request_id: context.random.hex(3), restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) } };

@@ -121,10 +121,31 @@ export interface MarkedCopyInput {
 }
 
 /**
- * Makes a marked copy current, and the current one outdated. Throws `not_found`, and `unsupported` with the reason.
+ * Throws `unconfirmed` if a move replaces data on a node that reports; for a lost one, the caller has stated that its machine is off.
+ * `older`: the data that takes its place. `instead`: a way that replaces nothing.
+ */
+export function refuseUnconfirmed(
+  { liveness }: ClusterTables,
+  move: Pick<Move, 'from' | 'service' | 'slot' | 'volumes'>,
+  older: string,
+  instead: string,
+): void {
+  if (move.from !== undefined && liveness.has(move.from))
+    throw unconfirmedReplacement(`${move.volumes?.join(', ')} of ${slotName(move)}`, older, instead);
+}
+
+/** Returns the error that asks before `older` data takes the place of the data in use. */
+export function unconfirmedReplacement(current: string, older: string, instead: string): PhotonError {
+  const effect = `this replaces ${current} with ${older}. The app loses all later writes; they stay only in a copy`;
+  return new PhotonError('unconfirmed', `${effect}. To replace nothing, ${instead}`, { next: 'To confirm, add --yes' });
+}
+
+/**
+ * Makes a marked copy current, and the current one outdated. Throws `not_found`, `unsupported` with the reason, and `unconfirmed`
+ * without `confirm`.
  * @role operator, changes
  */
-export async function chooseVolume(context: OpContext, input: MarkedCopyInput): Promise<MoveStarted> {
+export async function chooseVolume(context: OpContext, input: MarkedCopyInput & { confirm?: boolean | undefined }): Promise<MoveStarted> {
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
   const { name, node: to } = input;
@@ -142,7 +163,9 @@ export async function chooseVolume(context: OpContext, input: MarkedCopyInput): 
   const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
   const problem = whyNotReverted(createContext(snapshot), group, to, others);
   if (problem !== undefined) throw refusal(problem, `Fix that, or ${copy}`);
-  return createMove(context, { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes], trigger: 'choose' });
+  const move = { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes] };
+  if (!input.confirm) refuseUnconfirmed(tables, move, `the copy on ${to}`, 'use volume copy');
+  return createMove(context, { ...move, trigger: 'choose' });
 }
 
 /** Copies a marked copy into the new volume `as` on its node. Throws `not_found` and `invalid_argument`. @role operator, changes */

@@ -8,7 +8,7 @@ import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
 import { readValid } from '#ops/store/change.ts';
 import { restoreBackup, restoreRevision } from './restore.ts';
 
-const input = { slots: 'notes', toRevision: '1' };
+const input = { slots: 'notes', toRevision: '1', confirm: true };
 
 test('a restore that fails leaves the revision as it is', async () => {
   const context = opContext();
@@ -43,7 +43,7 @@ test('a revision that needs a grant starts no restore until the operator has con
 test('a drain keeps the record of a cancelled restore', async () => {
   const context = opContext();
   await putUpdatedService(context);
-  await restoreBackup(context, { slots: 'notes' });
+  await restoreBackup(context, { slots: 'notes', confirm: true });
   await cancelMove(context, { name: 'notes/0' });
   await restoreReaches(context, 'cancelled');
   await drainNode(context, { node: 'home' });

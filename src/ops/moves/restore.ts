@@ -11,7 +11,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import { createMove, moveRows, type MoveStarted, startedOf } from './moves.ts';
+import { createMove, moveRows, type MoveStarted, refuseUnconfirmed, startedOf } from './moves.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { readUndo, undoTarget, withRevision, writeUndo } from '#ops/apps/rollouts.ts';
@@ -41,6 +41,8 @@ export interface RestoreInput {
   as?: string | undefined;
   /** The caller confirms that the machine of a lost node is off. */
   isMachineOff?: boolean | undefined;
+  /** The caller confirms that older data replaces the data in use. */
+  confirm?: boolean | undefined;
 }
 
 export interface RestoreStarted {
@@ -54,8 +56,8 @@ export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapsho
 }
 
 /**
- * Starts the restore of a backup. If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and
- * `unsupported` with what to do.
+ * Starts the restore of a backup. If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`,
+ * `unsupported` with what to do, and without `confirm` `unconfirmed` if it replaces data on a node that reports.
  * @role operator, changes
  */
 export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {
@@ -129,6 +131,10 @@ async function startRestore(
         next: move.advice.replace(/^./, (first) => first.toUpperCase()),
       });
     moves.push(underWay.includes(move) ? move : validated('move', move));
+  }
+  if (as === undefined && !input.confirm) {
+    const backup = id === undefined ? `its newest backup${at === undefined ? '' : ` up to ${at}`}` : `the backup ${id}`;
+    for (const move of moves) if (!underWay.includes(move)) refuseUnconfirmed(tables, move, backup, 'restore with --as NAME');
   }
   const started: MoveStarted[] = [];
   for (const move of moves)

@@ -10,7 +10,9 @@ import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import { readVolumes } from '#ops/volumes/read.ts';
 import { type Found, listKind, readEntries, readExisting, readOne, readRecords } from '#ops/store/read.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
@@ -48,14 +50,33 @@ export type LeaveEvent = ({ type: 'draining' } & DrainStarted) | WaitEvent;
 export type NodeLeft = (NodeDeleted & { outcome: 'done' }) | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
 
 /** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. @role operator, changes */
-export async function* leaveNode(context: OpContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
+export async function* leaveNode(context: AgentsContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
   const node = idOf('node', input.node);
   if ((await controllersOn(context, await readExisting(context, 'node', [node]))) === 'all') throw onlyController(node);
   const started = await startDrain(context, input);
   yield { type: 'draining', ...started };
   const { outcome, ...rest } = yield* waitDrained(context, input);
   if (outcome !== 'done') return { outcome, ...rest };
-  return { ...(await retryOnConflict(() => deleteOnce(context, started.id, { force: false, action: 'node_left' }))), outcome };
+  // The agent responds only until its certificate is revoked.
+  const staying = await warnOfData(context, node);
+  const deleted = await retryOnConflict(() => deleteOnce(context, started.id, { force: false, action: 'node_left' }));
+  const warnings = [...staying, ...(deleted.warnings ?? [])];
+  return { ...deleted, ...(warnings.length > 0 && { warnings }), outcome };
+}
+
+/** Returns a warning that names the volumes on a drained node, or says that they are unknown. */
+async function warnOfData(context: AgentsContext, node: string): Promise<string[]> {
+  const unknown = (why: string): string[] => [`could not list the volumes that stay on its machine: ${why}`];
+  try {
+    const { problems, rows } = await withAgents(context, (agents) => readVolumes(context, agents));
+    const problem = problems.get(node);
+    if (problem !== undefined) return unknown(problem);
+    const names = rows.flatMap(({ mark, node_id: id, volume }) => (id === node ? `${volume} (${mark ?? 'unused'})` : []));
+    return names.length === 0 ? [] : [`this data stays on its machine; copy what you need before you give that up: ${names.join(', ')}`];
+  } catch (thrown) {
+    if (!(thrown instanceof PhotonError)) throw thrown;
+    return unknown(thrown.message);
+  }
 }
 
 async function deleteOnce(context: OpContext, node: string, { force, action }: { force: boolean; action: string }): Promise<NodeDeleted> {
@@ -162,7 +183,7 @@ function warningsAfter(node: string, closed: readonly string[], alive: boolean):
   if (closed.length > 0) warnings.push(`no machine can join as node/${node} any more with ${closed.join(', ')}`);
   if (alive)
     warnings.push(
-      'its agent is still running, but changes nothing any more: stop photoncloud-agent and photoncloud-mesh-agent on the machine. To join again, it needs a new token',
+      'its agent is still running, but changes nothing any more. To join again, it needs a new token. To stop it, run on its machine: sudo photoncloud-ctl uninstall',
     );
   return warnings;
 }

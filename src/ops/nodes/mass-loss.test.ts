@@ -3,12 +3,13 @@ import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { restartService } from '#ops/apps/rollouts.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { deleteNode, leaveNode } from './delete.ts';
 import { drainNode } from './intent.ts';
 
 test('a mass loss refuses drains and restarts, but no forced drain and no deletion of a lost node', async () => {
-  const context = opContext();
+  const context = { ...opContext(), openAgents: new MemoryAgents().openAgents };
   const conditions = [{ type: 'mass_loss', ...explain('mass_loss', { nodes: 3 }), since: '2026-12-01T00:00:00Z' }];
   await putAs(context, keyOf('demo', 'node', 'lost'), { node_id: 'lost', ip: '10.0.0.1', state: 'active', conditions });
   await putAs(context, keyOf('demo', 'node', 'well'), { node_id: 'well', ip: '10.0.0.2', state: 'active' });

@@ -122,7 +122,7 @@ export function scenarioOn(system: SystemName): void {
     await ctl('backup', 'run', 'shop-db');
     await exec('db', 'echo second >/www/row');
     await hasRow('second');
-    await ctl('backup', 'restore', 'shop-db');
+    await ctl('backup', 'restore', '--yes', 'shop-db');
     await hasRow('first');
   });
 

@@ -50,7 +50,11 @@ export const appTexts: CommandTexts = {
     summary: 'run a command or a shell in a running container',
     text: 'Run a command in the container of a service, like `docker compose exec`, and exit with its exit code. Options after the service belong to the command. If the image has no shell, use `debug`.',
     args: { service: 'name of the service, or id of an instance', command: 'the command with its arguments' },
-    examples: { 'Open a shell': 'exec shop-web sh', 'Save a dump on this machine': 'exec shop-db pg_dump -U postgres shop > shop.sql' },
+    examples: {
+      'Open a shell': 'exec shop-web sh',
+      'Save a dump on this machine': 'exec shop-db pg_dump -U postgres shop > shop.sql',
+      'Import an SQL dump': 'exec -T shop-db psql -U postgres shop < shop.sql',
+    },
     guides: ['verbs'],
   },
   run: {
@@ -67,7 +71,11 @@ export const appTexts: CommandTexts = {
       path: 'a local path, SERVICE:PATH, INSTANCE:PATH, or - for a tar archive on stdin',
       destination: 'the same; - writes a tar archive to stdout',
     },
-    examples: { 'Download a directory': 'cp shop-web:/app/uploads .', 'Upload a file': 'cp ./seed.sql shop-db:/tmp/' },
+    examples: {
+      'Download a directory': 'cp shop-web:/app/uploads .',
+      'Upload a file': 'cp ./seed.sql shop-db:/tmp/',
+      'Import files into a volume': 'cp ./uploads/. shop-web:/app/uploads',
+    },
     guides: ['verbs'],
   },
   debug: {

@@ -15,6 +15,7 @@ export const dataTexts: CommandTexts = {
   },
   'volume list': {
     summary: 'list the volumes with node, size and last backup',
+    text: 'List the volumes of all nodes. NAME.at.PATH is an anonymous volume, such as a VOLUME of an image. NAME.outdated-TIME is data that a restore or a move has replaced.',
     examples: { 'See what uses the disks': 'volume list' },
   },
   'volume show': {
@@ -45,7 +46,7 @@ export const dataTexts: CommandTexts = {
   },
   'volume choose': {
     summary: 'continue with a diverged or outdated copy',
-    text: 'Start the service on a diverged or outdated copy of its volume. The current copy stays, as an outdated one.',
+    text: 'Start the service on a diverged or outdated copy of its volume. The command asks first. The current copy stays, as an outdated one.',
     args: volume,
     examples: { 'Use the copy of a node that has returned': 'volume choose shop_data --node node-3' },
     guides: ['recover-volumes'],
@@ -86,7 +87,7 @@ export const dataTexts: CommandTexts = {
   'backup target': { summary: 'choose where backups go: S3, SFTP or a directory' },
   'backup target add': {
     summary: 'add or replace a target, and so turn on backups',
-    text: 'Add or replace a target. The bucket or directory must exist. For S3, the command asks for the access key id and the secret key, or reads them from stdin. For SFTP, it reads the private key from stdin.',
+    text: 'Add or replace a target. The bucket or directory must exist. For S3, the command asks for the access key id and the secret key, or reads them from stdin. For SFTP, it reads the private key from stdin. The oldest S3 or SFTP target also gets the backup of the cluster, which you can restore only with the recovery key that `install` has printed.',
     args: { name: 'a name of your choice' },
     examples: {
       'Back up to S3': 'backup target add offsite https://s3.example.com/backups',
@@ -118,11 +119,16 @@ export const dataTexts: CommandTexts = {
   },
   'backup restore': {
     summary: 'restore a backup',
-    text: 'Restore the data of a service. It runs until the backup is read, and then stops briefly. The data that the backup replaces is kept.',
+    text: [
+      'Replace the data of a service with a backup. The command asks first. The service runs until the backup is read, and then stops briefly. The replaced data, with all later writes, is kept as VOLUME.outdated-TIME.',
+      'To get back only some files or rows, restore into a new volume with --as. To read replaced data, copy it into a new volume with `volume copy`. Then continue on the node of that volume, here named old.',
+      'For files, `sudo docker volume inspect old` shows their path. Put them back with `cp FILE SERVICE:PATH`.',
+      'For rows, start a second server with the image and the mount path of the service, as in `sudo docker run -d --name old -v old:/var/lib/postgresql/data postgres:15`. Save the rows with `sudo docker exec old psql -U USER -c "COPY (SELECT …) TO STDOUT" > rows`, and load them with `exec -T SERVICE psql -U USER -c "COPY orders FROM STDIN" < rows`.',
+    ].join('\n'),
     args: backup,
     examples: {
       'Restore the newest backup': 'backup restore shop-db',
-      'Restore the state of two hours ago into a new volume': 'backup restore shop-db --at 2h --as old',
+      'Get single files or rows of two hours ago, and replace nothing': 'backup restore shop-db --at 2h --as old',
       'Restore on another node, after a machine was lost': 'backup restore shop-db --machine-is-off',
     },
     guides: ['restore'],
@@ -179,7 +185,7 @@ export const dataTexts: CommandTexts = {
   },
   'db restore': {
     summary: 'restore PostgreSQL to a point in time',
-    text: 'Restore a PostgreSQL server to a point in time. The data that this replaces is kept. For other servers, use `backup restore`.',
+    text: 'Restore a PostgreSQL server to a point in time. The command asks before it replaces data, and keeps that data. For other servers, use `backup restore`.',
     examples: {
       'Undo a mistake': 'db restore main --at "10 minutes ago"',
       'Restore into a new server': 'db restore main --at 2026-12-01T08:00:00Z --as old',

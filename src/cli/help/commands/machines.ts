@@ -122,7 +122,7 @@ export const machineTexts: CommandTexts = {
   },
   'node leave': {
     summary: 'drain a running machine, and remove it',
-    text: 'Drain a node, wait until it is empty, revoke its certificates, and delete it.',
+    text: 'Move the instances of a node to other nodes, with their volumes. A service with a volume runs during the copy, and stops briefly at its end. Then revoke the certificates of the node, and delete it. Unused volumes and outdated copies stay on the machine, and the command names them. To move bind mounts too, first run `node drain NODE --with-paths --wait`. Afterwards, run `uninstall` on the machine.',
     examples: { 'Remove a server from the cluster': 'node leave node-3' },
     guides: ['remove-machine'],
   },

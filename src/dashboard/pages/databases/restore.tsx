@@ -125,7 +125,7 @@ function Restore(one: Server) {
       look="danger"
       title={`Restore ${server} to a point in time`}
       operation="startDatabaseRestore"
-      input={{ server, at, as, database, isMachineOff }}
+      input={{ server, at, as, database, isMachineOff, confirm: true }}
       {...(scope !== '' && !isOutside && { changes: [{ ...changeFor(one, scope, values.as), differences }] })}
       command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
       isIncomplete={at === '' || isOutside || scope === ''}

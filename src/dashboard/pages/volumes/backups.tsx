@@ -123,7 +123,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             look="danger"
             title={`Restore ${slots}`}
             operation="restoreBackup"
-            input={{ slots, snapshot }}
+            input={{ slots, snapshot, confirm: true }}
             command={ctl('backup', 'restore', slots, snapshot)}
             showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}

@@ -26,7 +26,9 @@ export const tour: Tour = async (ops, context) => {
   });
   await putArchive(context, server);
   const [window] = (await ops.listDatabases(context))[0]?.windows ?? [];
-  const restore = await ops.startDatabaseRestore(context, { server, at: window?.until ?? '', database: 'app_web' });
+  const point = { server, at: window?.until ?? '', database: 'app_web' };
+  await assert.rejects(ops.startDatabaseRestore(context, point), { code: 'unconfirmed' });
+  const restore = await ops.startDatabaseRestore(context, { ...point, confirm: true });
   assert.deepEqual(await ops.cancelDatabaseChange(context, { server }), { changed: true });
   const cancelled = await withController(context, ops.waitDatabaseChange(context, { server, request_id: restore.request_id }));
   assert.equal(cancelled.outcome, 'failed');

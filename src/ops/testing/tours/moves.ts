@@ -70,7 +70,8 @@ export const tour: Tour = async (ops, context) => {
   const old = { name: 'mails', node: 'n2' };
   await assert.rejects(ops.chooseVolume(context, old), /n2 reports no diverged or outdated copy/);
   await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', api_port: 9102, marked_volumes: ['mails'] });
-  assert.equal((await ops.chooseVolume(context, old)).move.from, 'n3');
+  await assert.rejects(ops.chooseVolume(context, old), { code: 'unconfirmed' });
+  assert.equal((await ops.chooseVolume(context, { ...old, confirm: true })).move.from, 'n3');
   await assert.rejects(ops.copyVolume(context, { ...old, as: 'keys' }), /the volume keys exists/);
   assert.equal((await ops.copyVolume(context, { ...old, as: 'rescued' })).move.copy_as, 'rescued');
 

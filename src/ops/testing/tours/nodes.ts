@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 const since = '2026-12-01T00:00:00Z';
 const invalid = { code: 'invalid_argument' };
 
-export const tour: Tour = async (ops, context) => {
+export const tour: Tour = async (ops, cluster) => {
+  const context = { ...cluster, openAgents: new MemoryAgents().openAgents };
   const facts = (id: string) => ({ ca_id: id, fingerprint_sha256: 'a'.repeat(64), not_after: '2036-01-01T00:00:00Z' });
   await ops.addFirstCa(context, { root: facts('root'), issuing: facts('issuing') });
   const controller = {
@@ -45,7 +47,7 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.drainNode(context, { node })).changed, true);
   const early = await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })));
   assert.deepEqual(early.result, { outcome: 'timed_out', pending: { about: `node/${node}` }, cause: 'no_leader' });
-  const conditions = [{ type: 'draining', reason: 'done', message: 'nothing is left on it', since }];
+  const conditions = [{ type: 'draining', reason: 'done', message: 'nothing in use is left on it', since }];
   await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.7', intent: 'draining', conditions });
   assert.equal((await settle(context, collect(ops.waitDrained(context, { node, timeoutMs: 1000 })))).result.outcome, 'done');
   assert.equal((await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })))).result.outcome, 'done');

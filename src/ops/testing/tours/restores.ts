@@ -45,9 +45,10 @@ export const tour: Tour = async (ops, context) => {
   ] as const)
     await assert.rejects(ops.restoreBackup(context, { slots: 'db/0', ...wrong }), why);
   await assert.rejects(collect(ops.restoreRevision(context, { slots: 'db', toRevision: '7' })), /has no revision/);
+  await assert.rejects(ops.restoreBackup(context, { slots: 'db/0', at }), { code: 'unconfirmed' });
   assert.deepEqual(await context.store.list(''), before);
 
-  const [first] = (await ops.restoreBackup(context, { slots: 'db/0', at })).moves;
+  const [first] = (await ops.restoreBackup(context, { slots: 'db/0', at, confirm: true })).moves;
   assert.deepEqual([first?.move.from, first?.move.to, first?.move.volumes], ['n1', 'n1', ['data']]);
   const [again] = (await ops.restoreBackup(context, { slots: 'db/0', at })).moves;
   assert.deepEqual([again?.id, again?.changed], [first?.id, false]);
@@ -58,7 +59,7 @@ export const tour: Tour = async (ops, context) => {
 
   await putUpdatedService(context);
   const current = async () => (await ops.rolloutHistory(context, { service: 'notes' })).find((one) => one.current)?.number;
-  const restoring = collect(ops.restoreRevision(context, { slots: 'notes', toRevision: '1' }));
+  const restoring = collect(ops.restoreRevision(context, { slots: 'notes', toRevision: '1', confirm: true }));
   await restoreReaches(context, 'copying');
   await context.clock.advance(1000);
   assert.equal(await current(), 2);

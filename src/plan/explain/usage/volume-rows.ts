@@ -4,7 +4,7 @@ import { mountedVolumes, runOfSlot, slotSuffix } from '#model/volumes/mounts.ts'
 import type { Run } from '#model/core/generated.ts';
 import { isImageVolume, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { agesOf, type BackupAges } from '#plan/backups/findings.ts';
-import type { SettingsTables } from '#plan/backups/settings.ts';
+import { backupSettingsOf, type SettingsTables } from '#plan/backups/settings.ts';
 import { whyNoBackups } from '#plan/backups/unsaved.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
@@ -23,6 +23,8 @@ export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' |
   is_own?: boolean;
   /** Why no schedule backs it up; absent if one does. */
   no_backups?: string;
+  /** The schedules of its backups, each as a cron expression and its time zone. */
+  backup_schedules?: string[];
 }
 
 type Tables = SettingsTables &
@@ -81,9 +83,16 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
     Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
     const why = whyNoBackups(tables, { node: row.node_id, source: row.volume }, row.services);
-    if (why !== undefined) row.no_backups = why;
+    if (why === undefined) row.backup_schedules = schedulesOf(tables, row);
+    else row.no_backups = why;
   }
   return [...rows.values()].sort((a, b) => compareTexts(a.volume, b.volume) || compareTexts(a.node_id, b.node_id));
+}
+
+function schedulesOf(tables: Tables, { data_of: slots }: VolumeRow): string[] {
+  const services = slots.flatMap((slot) => tables.services.get(slot.replace(/\/.*/, ''))?.record ?? []);
+  const schedules = services.flatMap((service) => backupSettingsOf(service, tables).schedule ?? []);
+  return [...new Set(schedules.map(({ cron, time_zone: zone }) => `${cron} (${zone})`))];
 }
 
 /** Returns whether a move or a restore has replaced this copy. */

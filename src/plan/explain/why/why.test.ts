@@ -565,7 +565,7 @@ test('cordoned, draining and drained nodes are explained', () => {
   cluster.asleep.clear();
   cluster.settle();
   const done = ask(cluster, 'node', ['node-2']);
-  assert.match(done.actual.join(), /drained: nothing is left on it/);
+  assert.match(done.actual.join(), /drained: nothing in use is left on it/);
   assert.deepEqual(done.blocked, []);
 });
 

@@ -95,7 +95,7 @@ test('a failed job has its advice in the status, and a redirect is no address of
   const keys = `expose: [80]\n    x-photoncloud: { routes: ${routes} }\n    depends_on: { migrate: { condition: service_completed_successfully } }`;
   await deploy(web(keys, 1, '  migrate: { image: localhost/web:1 }\n'));
   assert.deepEqual(await stackUrls(context, { stack: 'shop' }), ['https://store.example.org']);
-  const [{ key = '', value = '' } = {}] = (await context.store.list(prefixOf('demo', 'job-run'))).kvs;
+  const { key, value } = (await context.store.list(prefixOf('demo', 'job-run'))).kvs[0] ?? assert.fail('the job has no run');
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'failed' });
   await expect(stack(['status']), 0, /shop-migrate: do: .*job logs shop-migrate\/.*job run shop-migrate\n/);
   await expect(run(context, ['job', 'run', 'shop-migrate', '--detach', '--wait']), 0);

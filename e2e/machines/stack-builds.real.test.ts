@@ -63,9 +63,9 @@ test('a second node has the image before the deployment, even if only the builde
 
 test("a name in the builder's /etc/hosts leads to the registry of a base image, but a step does not know it", async () => {
   await builder.must(`echo '${one.ip} registry.internal' >>/etc/hosts`);
-  await assert.rejects(deploy('true', one, 'registry.internal:9/base'), { actual: 1, message: new RegExp(`dial tcp ${one.ip}:9`) });
-  await deploy('grep -c registry.internal /etc/hosts || true', one);
-  assert.equal(await pageOn(one), '0\n');
+  await assert.rejects(deploy('true', builder, 'registry.internal:9/base'), { actual: 1, message: new RegExp(`dial tcp ${one.ip}:9`) });
+  await deploy('grep -c registry.internal /etc/hosts || true', builder);
+  assert.equal(await pageOn(builder), '0\n');
 });
 
 test('a step of a build reaches other machines and published ports, but neither metadata, nor a service, nor another port of its node', async () => {

@@ -32,7 +32,7 @@ import { type ControllerSettings, readSettings } from '#controller/config/config
 import { type Controller, createController } from './controller.ts';
 import { EventCopier } from './events/event-copier.ts';
 import { EventLog } from './events/event-log.ts';
-import { clusterTargetOf } from '#plan/install/recovery/cluster-backups.ts';
+import { clusterTargetOf, dataPlaces } from '#plan/install/recovery/cluster-backups.ts';
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { Follower } from './stacks/follower.ts';
@@ -165,6 +165,7 @@ function backUpDaily(
     clusterId: settings.cluster.cluster_id,
     basis: () => (controller.knowsCluster() ? basisIn(controller.tables, authorities.caIds()) : undefined),
     target: () => (controller.leads() ? clusterTargetOf(controller.tables, settings.backup?.target) : undefined),
+    places: () => dataPlaces(controller.tables),
     onStatus: (status) => api.noteBackup(status),
   });
 }

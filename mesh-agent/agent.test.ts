@@ -406,7 +406,7 @@ describe('policies for outgoing calls', () => {
     await mesh.instance('sink', 'sink-0', port);
     await mesh.policy('sink', '*', 'sink', 'strict', true);
     await mesh.start();
-    assert.match(await failure('sink'), /^mesh_upstream_failed: TLS handshake with/);
+    assert.match(await failure('sink'), /^mesh_upstream_failed: TLS handshake with sink-0 failed/);
     assert.ok(seen.length > 0 && seen.every((byte) => byte === 0x16), seen.join());
     seen.length = 0;
     await mesh.policy('sink', '*', 'sink', 'disabled', false);
@@ -421,7 +421,7 @@ describe('policies for outgoing calls', () => {
     await mesh.service('iam');
     await mesh.instance('iam', 'iam-0', a?.mesh);
     await mesh.start();
-    assert.match(await failure('iam'), /^mesh_upstream_failed: 127\.0\.0\.1:\d+ is not iam: .*creditservice is not the service iam/);
+    assert.match(await failure('iam'), /^mesh_upstream_failed: iam-0 is not iam: .*creditservice is not the service iam/);
     assert.equal(a?.hits, 0);
   });
 

@@ -29,6 +29,7 @@ function createBed(t: TestContext, hasCommand = true) {
     fails: '',
     hangs: false,
     content: ['web 1'],
+    places: ['db one'],
     target: undefined as ClusterTarget | undefined,
   };
   const [written, copied, sent] = [[] as string[], [] as string[], [] as string[]];
@@ -59,6 +60,7 @@ function createBed(t: TestContext, hasCommand = true) {
       ...(hasCommand && { copy: step('copy', copied) }),
       send: step('send', sent),
       target: () => world.target,
+      places: () => new Set(world.places),
       onStatus: (status) => (backup = status),
     });
   let running = start();
@@ -114,7 +116,7 @@ test('a new node or recovery key causes a backup within five minutes, which repl
   assert.deepEqual(kept(), ['mine.age', 'prod-2026-01-01T000000', 'prod-2026-01-02T001005']);
 });
 
-test('a target gets the backup at once, and within a minute after a change; doctor passes only then', async (t) => {
+test('a target gets the backup at once, again after a move, and within a minute after a change; doctor passes only then', async (t) => {
   const { clock, doctor, sent, world } = createBed(t, false);
   for (const [change, ms, expected] of [
     [{}, minuteMs, [0, 'warn']],
@@ -122,7 +124,9 @@ test('a target gets the backup at once, and within a minute after a change; doct
     [{ target: { name: 'far', version: 'right keys' }, fails: '' }, 5000, [1, 'pass']],
     [{}, 60 * minuteMs, [1, 'pass']],
     [{ content: ['web 2'] }, minuteMs, [2, 'pass']],
-    [{ target: undefined }, 5000, [2, 'warn']],
+    [{ content: ['web 3'], places: ['db one', 'web one'] }, 5000, [2, 'pass']],
+    [{ content: ['web 4'], places: ['db one', 'web two'] }, 5000, [3, 'pass']],
+    [{ target: undefined }, 5000, [3, 'warn']],
   ] as const) {
     Object.assign(world, change);
     await clock.advance(ms);

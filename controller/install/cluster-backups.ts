@@ -47,6 +47,8 @@ export interface BackupOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' 
   basis(): Omit<BackupBasis, 'recipient'> | undefined;
   /** Returns the target; undefined unless this controller leads: several would lock each other out of the repository. */
   target(): ClusterTarget | undefined;
+  /** From `dataPlaces`. */
+  places(): ReadonlySet<string>;
   onStatus(status: Status | undefined): void;
 }
 
@@ -60,6 +62,7 @@ export function startBackups(options: BackupOptions): { close(): void } {
   const repeat = async (): Promise<never> => {
     for (;;) {
       const [facts, target] = [options.basis(), options.target()];
+      let places = options.places();
       const status = await check(options, facts, target, closed.signal);
       options.onStatus(status);
       const pauseMs = target && !status?.failed ? withTargetMs : everyMs;
@@ -67,6 +70,10 @@ export function startBackups(options: BackupOptions): { close(): void } {
       for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs) {
         await options.clock.sleep(tickMs, closed.signal);
         if (status?.recipient !== (await options.recipient().catch(() => status?.recipient))) break;
+        const before = places;
+        places = options.places();
+        // Data has moved or was restored, or a node was deleted.
+        if (!status?.failed && !before.isSubsetOf(places)) break;
       }
     }
   };

@@ -185,6 +185,30 @@ test('a machine that has lost only its store restores it in place, and continues
   assert.equal(await running(spare), before);
 });
 
+test('after a restore from before a move, problems names the newer copy, and its command starts the app on it', async () => {
+  const volumes = [{ source: 'notes', target: '/data' }];
+  const notes = serviceOf('notes', { placement: { constraints: ['zone!=c'] } }, { image: busyboxImage, volumes });
+  await ctl('apply -f - --wait', JSON.stringify({ kind: 'Service', ...notes }));
+  const [to, toId] = (await running(worker, 'notes')) === '' ? [worker, 'worker'] : [late, 'late'];
+  const inNotes = (command: string) => to.run(`docker exec $(docker ps -q --filter name=notes --filter volume=notes) sh -c '${command}'`);
+  await ctl('cluster backup /tmp/stale.age');
+  await ctl(`volume move notes --to ${toId}`);
+  await waitFor('the moved app', async () => (await inNotes('echo newer >/data/file')).code === 0);
+  await spare.must('systemctl stop photoncloud-chainfire; rm -r /var/lib/photoncloud-store');
+  await spare.must('photoncloud-ctl install --restore /tmp/stale.age --recovery-key-file /root/key');
+  assert.match(await ctl('cluster reconnect --ssh-user root'), /stays frozen.*Next:.*confirm-restore.*problems/s);
+  await ctl('cluster confirm-restore');
+  const command = await waitFor('the advice', async () => {
+    const { stdout } = await spare.run('photoncloud-ctl problems -o json', { user });
+    return /photoncloud-ctl (volume bind notes\/0 [^;"]*)/.exec(stdout)?.[1];
+  });
+  assert.equal(command, `volume bind notes/0 ${toId}`);
+  await waitFor('the unknown instance to stop', async () => (await running(to, 'notes')) === '');
+  await ctl(command);
+  await waitFor('the newer data', async () => (await inNotes('cat /data/file')).stdout === 'newer\n');
+  await ctl('scale notes=0 --wait');
+});
+
 test('the backup of a cluster on etcd is restored at the same address with the embedded store, and the remaining members stop', async () => {
   const { first } = cluster;
   await Promise.all([

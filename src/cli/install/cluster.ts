@@ -8,6 +8,7 @@ import type { Environment } from '#cli/core/options.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 import type { CaPlace } from '#install/backup/backup.ts';
 import type { Reconnected } from '#install/recovery/reconnect-cluster.ts';
+import type { RestoreStep } from '#plan/install/recovery/steps.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
@@ -61,7 +62,7 @@ function addRestoreCommands(cluster: Command, env: Environment): void {
   cluster.command('confirm-restore').run(async (context) => {
     const result = await context.ops.confirmRestore();
     const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
-    printText(context, result, () => `${text}\n`);
+    printText(context, result, () => `${text}\n${stepsText(result.steps)}`);
   });
 }
 
@@ -70,19 +71,30 @@ function ipAddress(text: string): string {
   throw new InvalidArgumentError('Expected an IPv4 address.');
 }
 
-function printReconnected(context: DirectContext, { ip, isRestore, result, stepBehindNat }: Reconnected): number {
+function printReconnected(context: DirectContext, { ip, isRestore, result, stepOnNode }: Reconnected): number {
   const { err, out } = context.terminal;
-  printResult(context, result, ({ frozen, nodes, risks }) => {
+  printResult(context, result, ({ frozen, nodes, risks, steps }) => {
     out(nodes.map((id) => `node/${id} uses ${ip}\n`).join(''));
     if (isRestore) out(frozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
+    out(stepsText(steps));
   });
   if (result.failed.length === 0) return exitCodes.done;
-  err(`Could not reconnect ${result.failed.join(', ')}. To continue, run the same command again.\n`);
-  if (stepBehindNat !== undefined) err(`On a node behind NAT, first run as root:\n  ${stepBehindNat}\n`);
+  const deletions = result.failed.flatMap((name) =>
+    name.startsWith('node/') ? `  photoncloud-ctl node delete ${name.slice(5)} --force\n` : [],
+  );
+  err(`\nCould not reconnect ${result.failed.join(', ')}. Fix that first, and run the same command again.\n`);
+  if (deletions.length > 0) err(`If a machine no longer exists, delete its node:\n${deletions.join('')}`);
+  err(
+    `Without SSH access from here, as behind NAT, run this as root on the node. If SSH still fails, continue without its check:\n  ${stepOnNode}\n`,
+  );
   return exitCodes.failed;
 }
 
 const frozenText = (risks: readonly string[]): string => `
 The cluster stays frozen, and its apps continue:
-${risks.map((risk) => `  ${risk}\n`).join('')}Apply again what you want to keep (docs/guides/disaster-recovery.md). Then, to stop the rest: photoncloud-ctl cluster confirm-restore
-`;
+${risks.map((risk) => `  ${risk}\n`).join('')}`;
+
+function stepsText(steps: readonly RestoreStep[]): string {
+  const lines = steps.flatMap(({ commands, text }, at) => [`  ${at + 1}. ${text}:\n`, ...commands.map((command) => `       ${command}\n`)]);
+  return steps.length === 0 ? '' : `\nNext:\n${lines.join('')}`;
+}

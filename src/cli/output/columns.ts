@@ -29,6 +29,8 @@ export interface View {
   nodes: ReadonlyMap<string, t.Node>;
   /** Nodes with a live agent. */
   alive: ReadonlySet<string>;
+  /** A restore waits for its confirmation, so no agent reports. */
+  isFrozen: boolean;
   /** Services without a port: nothing listens on those of their instances. */
   portless: ReadonlySet<string>;
 }
@@ -194,7 +196,7 @@ const node: Columns<t.Node> = {
   NODE: 'node_id',
   STATE: (r) => stateCell(nodeStateOf(r)),
   INTENT: (r) => stateCell(intentOf(r)),
-  AGENT: (r, view) => stateCell(view.alive.has(r.node_id) ? 'alive' : 'lost'),
+  AGENT: (r, view) => stateCell(view.alive.has(r.node_id) ? 'alive' : view.isFrozen ? 'unknown' : 'lost'),
   ROLES: 'roles',
   IP: 'ip',
   HEARTBEAT: since('last_heartbeat'),

@@ -14,7 +14,7 @@ import { renderTable, type TableRow } from './table.ts';
 /** The other kinds that the table of a kind shows. */
 const shownKinds: Partial<Record<Kind, Kind[]>> = {
   service: ['service-status', 'job-run'],
-  node: ['liveness'],
+  node: ['liveness', 'cluster'],
   instance: ['node', 'service'],
 };
 
@@ -29,6 +29,7 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
     nodes: byId('node'),
     // An invalid liveness record still proves that the agent's lease is alive.
     alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),
+    isFrozen: [...byId('cluster').values()].some(({ restore }) => restore?.confirmed === false),
     portless: new Set([...byId('service')].flatMap(([name, one]) => (calledProtocolOf(one) === undefined ? [name] : []))),
   };
 }

@@ -30,9 +30,12 @@ export function addVolumeCommands(program: Command): void {
       print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
     );
   addMoveCommands(volume);
-  volume.command('bind <slot> <node>').run(async (context, slot, node) => {
-    printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
-  });
+  volume
+    .command('bind <slot> <node>')
+    .option('--machine-is-off', 'state that the machine on which the cluster expects the data is off')
+    .run(async (context, slot, node, { machineIsOff }) => {
+      printText(context, await context.ops.bindVolume({ slot, node, machineIsOff }), () => `volume/${slot} bound to ${node}\n`);
+    });
   volume.command('release <slots...>').run(async (context, slots) => {
     const released = await context.ops.releaseVolumes({ slots });
     printDeleted(context, released);

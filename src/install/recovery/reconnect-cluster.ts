@@ -4,6 +4,8 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import { type NodeState, readNodeState, restoreRisks } from '#plan/install/recovery/restore.ts';
+import { type RestoreStep, restoreSteps } from '#plan/install/recovery/steps.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
@@ -26,12 +28,12 @@ interface Target {
 }
 
 export interface Reconnected {
-  result: { nodes: string[]; failed: string[]; frozen: boolean; risks: string[] };
+  result: { nodes: string[]; failed: string[]; frozen: boolean; risks: string[]; steps: RestoreStep[] };
   /** Of the first machine. */
   ip: string;
   isRestore: boolean;
-  /** In a WireGuard mesh: the command for a node that SSH does not reach. */
-  stepBehindNat: string | undefined;
+  /** The command for a node that SSH does not reach. */
+  stepOnNode: string;
 }
 
 /** Points the first machine and then all nodes at the first machine's address. Confirms a restore if that stops no instance. */
@@ -103,6 +105,7 @@ async function reconnectNodes(
   const risks = restore ? restoreRisks(restored, restore, states) : [];
   const isFrozen = restore !== undefined && risks.length + failed.length > 0;
   if (restore && !isFrozen) await confirmRestore(context);
-  const result = { nodes: states.map(({ node_id: id }) => id), failed, frozen: isFrozen, risks };
-  return { result, ip, isRestore: restore !== undefined, stepBehindNat: peers.has(ip) ? stepOf(context.clusterId, args) : undefined };
+  const steps = restore ? restoreSteps((await readSnapshot(context)).snapshot.tables, states) : [];
+  const result = { nodes: states.map(({ node_id: id }) => id), failed, frozen: isFrozen, risks, steps };
+  return { result, ip, isRestore: restore !== undefined, stepOnNode: stepOf(context.clusterId, args) };
 }

@@ -1,5 +1,5 @@
 // Commands that an operator is advised to run. Each exists; a test calls the help of all of them.
-import type { ServiceInstance } from './generated.ts';
+import type { ServiceInstance, Stack } from './generated.ts';
 import { type Kind, kinds } from './kinds.ts';
 
 /** Returns the command that edits a record. */
@@ -44,6 +44,11 @@ export function uncordonCommand(node: string): string {
 
 export function pushCommand(image: string, node: string): string {
   return `photoncloud-ctl image push ${image} --node ${node}`;
+}
+
+/** Returns the command that builds the images of a stack again. */
+export function rebuildCommand({ source, stack }: Stack): string {
+  return source?.git ? `photoncloud-ctl stack resume ${stack} --wait` : `photoncloud-ctl stack deploy ${stack} --build`;
 }
 
 export function loginCommand(registry: string, stack?: string): string {

@@ -1,22 +1,41 @@
-// Records which node has the data of a slot, if no record says so.
+// Records which node has the data of a slot, if no record says so, or if the record names a copy that can't be used.
+// Guarantees: changes no file. No slot leaves a copy on which it can start, or a silent node that the operator has not declared off.
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
-import { commitWrite } from '#ops/store/audited-commit.ts';
+import { changeOf, commitAudited, commitWrite } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import { idOf, parseWholeIds } from '#ops/store/kinds.ts';
 import { readOne } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import type { Volume } from '#model/core/generated.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { groupOfSlot } from '#plan/moves/group.ts';
+import { adoptableOn, conflictsOn, dataFactsOf, mayAdopt, missingOf, whyUnusable } from '#plan/volumes/adoption.ts';
+import { withNewCopies } from '#plan/volumes/copies.ts';
+import type { SlotId } from '#plan/volumes/holds.ts';
+import { activeMoveOf } from '#plan/volumes/move-record.ts';
+import { desiredDisks } from '#plan/volumes/pools.ts';
+
+interface Binding {
+  slot: string;
+  node: string;
+  /** States that the node which the record names is off. */
+  machineIsOff?: boolean | undefined;
+}
 
 /**
- * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it is bound already or has no volume.
+ * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it has no volume, or is bound and can't adopt a
+ * copy there.
  * @role operator for stacks, changes
  */
-export async function bindVolume(context: OpContext, input: { slot: string; node: string }): Promise<Changed> {
+export async function bindVolume(context: OpContext, input: Binding): Promise<Changed> {
   const [id, node] = [input.slot, idOf('node', input.node)];
   const [service = '', slot = ''] = parseWholeIds('volume', id);
   const [{ record }, found] = await Promise.all([readValid(context, 'service', [service]), readValid(context, 'node', [node])]);
@@ -26,12 +45,65 @@ export async function bindVolume(context: OpContext, input: { slot: string; node
     throw new PhotonError('invalid_argument', `service/${service} has no volume with data`);
   const ofImage = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
   const sources = [...new Set([...named, ...ofImage])].slice(0, mostSources);
-  if (await readOne(context, 'volume', [service, slot]))
-    throw new PhotonError('invalid_argument', `${id} is bound to a node already`, {
-      next: `To change that, set its node_id: photoncloud-ctl edit volume ${id}`,
-    });
+  if (await readOne(context, 'volume', [service, slot])) return adopt(context, { service, slot: subject.slot }, { ...input, node });
   const volume = validated('volume', { service, slot, node_id: node, sources, created_at: timestamp(context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'volume', service, slot), expect: 0, value: encodeRecord(volume) };
   const revision = await commitWrite(context, write);
   return { kind: 'volume', id, changed: true, mod_revision: revision };
+}
+
+/** Binds a slot, and all that share its data, to the copy on a node. The next app that starts there reports its identity. */
+async function adopt(context: OpContext, slot: SlotId, binding: Binding): Promise<Changed> {
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const changes = recordsToAdopt(tables, slot, binding).map(({ key, modRevision, record }) => {
+    const { disks: _disks, ...rest } = withNewCopies(record, Object.keys(record.copies ?? {}));
+    const disks = desiredDisks(tables, record);
+    const next =
+      record.node_id === binding.node
+        ? withNewCopies(record, missingOf(dataFactsOf(tables), record))
+        : { ...rest, node_id: binding.node, previous_node_id: record.node_id, ...(disks && { disks }) };
+    return { record, write: { key, expect: modRevision, value: encodeRecord(next) } };
+  });
+  const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
+  const revision = await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
+  return { kind: 'volume', id: binding.slot, changed: true, mod_revision: revision };
+}
+
+/** Returns the records that change together. Throws `invalid_argument` unless they may. */
+function recordsToAdopt(tables: ClusterTables, slot: SlotId, { machineIsOff, node, slot: id }: Binding): readonly Entry<Volume>[] {
+  const refusal = (why: string, next: string): PhotonError =>
+    new PhotonError('invalid_argument', `could not bind ${id}: ${why}; nothing was written`, { next });
+  const own = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
+  const group = own && groupOfSlot(tables, slot, own.node_id);
+  if (!own || !group) throw refusal('its record is invalid', `Correct it: photoncloud-ctl edit volume ${id}`);
+  if (tables.meta?.record.restore?.confirmed === false)
+    throw refusal('the cluster is frozen', 'First run: photoncloud-ctl cluster confirm-restore');
+  if (group.slots.some(({ service }) => !mayAdopt(tables.services.get(service)?.record ?? {})))
+    throw refusal('a global or replicated service uses its data', `See what to do: photoncloud-ctl why ${slot.service}`);
+  if (group.slots.some((one) => activeMoveOf(tables, one)))
+    throw refusal('a move or a restore of its data is under way', `Wait, or cancel that: photoncloud-ctl volume move ${id} --cancel`);
+  const facts = dataFactsOf(tables);
+  const why = whyUnusable(facts, own);
+  if (!why) throw refusal(`it is bound to node ${own.node_id} already`, `To move its data: photoncloud-ctl volume move ${id} --to NODE`);
+  const usable = group.records
+    .map(({ record }) => record)
+    .find((one) => !whyUnusable(facts, one) && one.sources.some((source) => !own.sources.includes(source)));
+  if (usable && node !== own.node_id)
+    throw refusal(
+      `${usable.service}/${usable.slot} runs with it, and may have current data on node ${own.node_id}`,
+      `To do without that data: photoncloud-ctl volume release ${usable.service}/${usable.slot}`,
+    );
+  const target = facts.liveNodes.find((one) => one.node_id === node);
+  const isTaken = (record: Volume): boolean => !!target && record.node_id !== node && conflictsOn(facts, record, target);
+  if (!target || adoptableOn(facts, own, target).length === 0 || group.records.some(({ record }) => isTaken(record)))
+    throw refusal(
+      `node ${node} reports no copy of its named volumes that is unmarked and of no other replica`,
+      'See the copies: photoncloud-ctl volume list',
+    );
+  if (why === 'silent' && !machineIsOff)
+    throw refusal(
+      `node ${own.node_id}, which its record names, does not report, and its instance may still run`,
+      `Make sure that the machine is off, and confirm that: photoncloud-ctl volume bind ${id} ${node} --machine-is-off`,
+    );
+  return group.records;
 }

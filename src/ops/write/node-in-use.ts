@@ -28,9 +28,10 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
     );
   if (left === 0) return;
   const node = found.ok && found.kind === 'node' ? found.entry.record : undefined;
+  // A drain needs the agent.
   const next =
-    node?.state === 'failed'
-      ? `The node has failed, and they wait for it. If the machine is lost permanently, first restore what has backups, as photoncloud-ctl status says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`
+    node?.state === 'failed' || !tables.liveness.has(id)
+      ? `The node does not respond. If the machine is lost permanently, first recover its data, as photoncloud-ctl problems says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`
       : `Drain it first: photoncloud-ctl node drain ${id} --wait; or use --force`;
   throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, { where: nameOf('node', [id]), next });
 }

@@ -24,6 +24,12 @@ export function builtImagesOf(services: readonly Service[]): Map<string, string>
   );
 }
 
+/** Checks whether a service runs an image that was built for it, and that none of these nodes has. */
+export function hasLostImage(service: Service, nodes: readonly Node[]): boolean {
+  const [id] = builtImagesOf([service]).values();
+  return id !== undefined && !nodes.some(({ images }) => images?.includes(id));
+}
+
 /** Replaces a service's image by its id, if it is among `built`, even if another service builds it. */
 export function withBuiltImage(service: Service, built: ReadonlyMap<string, string>): Service {
   const { metadata, run } = service;

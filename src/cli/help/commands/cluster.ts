@@ -22,12 +22,15 @@ export const clusterTexts: CommandTexts = {
   },
   'cluster reconnect': {
     summary: 'point all nodes at the first machine again',
-    text: 'Point all nodes at the first machine over SSH, after a restore or a change of its address.',
-    examples: { 'Move the cluster to a new address': 'cluster reconnect --ip 10.0.0.8' },
+    text: 'Point all nodes at the first machine over SSH, after a restore or a change of its address. After a restore, it prints the remaining steps. If your SSH key is on your laptop, log in with `ssh -A`. For a node that SSH does not reach, it prints a command to run there.',
+    examples: {
+      'Continue after install --restore': 'cluster reconnect --ssh-user root',
+      'Move the cluster to a new address': 'cluster reconnect --ip 10.0.0.8',
+    },
   },
   'cluster confirm-restore': {
     summary: 'continue with the restored state',
-    text: 'Continue with the restored state, and stop the instances that the backup does not know.',
+    text: 'Continue with the restored state, and stop the instances that the backup does not know. All volumes stay. It prints the remaining steps.',
     examples: { 'Finish a restore': 'cluster confirm-restore' },
     guides: ['disaster-recovery'],
   },

@@ -59,9 +59,12 @@ export const dataTexts: CommandTexts = {
   },
   'volume bind': {
     summary: 'let a replica start on a node that has its data',
-    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore.',
+    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore of the cluster. If the cluster expects the data elsewhere, that copy must be missing or outdated, or its machine off. No file is changed.',
     args: { slot: 'the replica, as SERVICE/SLOT' },
-    examples: { 'Start the first replica where its data is': 'volume bind shop-db/0 node-3' },
+    examples: {
+      'Start the first replica where its data is': 'volume bind shop-db/0 node-3',
+      'Use data that has moved after the backup of the cluster': 'volume bind shop-db/0 node-3 --machine-is-off',
+    },
     guides: ['recover-volumes'],
   },
   'volume release': {

@@ -6,14 +6,15 @@ const waiting = { machine: 'id of the machine, from `node list --pending`' };
 export const machineTexts: CommandTexts = {
   install: {
     summary: 'make this machine a new cluster, or restore one',
-    text: 'Make this machine a cluster of one node under systemd, or repair its installation. Run it as root. To add further machines, use `node add`.',
+    text: 'Make this machine a cluster of one node under systemd, or repair its installation. Run it as root. To add further machines, use `node add`. With --restore, it asks for the access key id and the secret key of S3, and for the recovery key, or reads them from stdin, one on each line. If other machines still run, continue with `cluster reconnect`.',
     examples: {
       'Create a cluster': 'install',
       'Only check the machine': 'install --dry-run',
       'Create a cluster that spans several sites': 'install --network wireguard',
       'Write a request, so that your own PKI signs the CA': 'install --ca-csr ca.csr',
       'Create the cluster with its answer': 'install --signed-ca cluster-ca.crt company-root.crt',
-      'Restore a lost cluster from its backups': 'install --restore https://s3.example.com/backups --machines-are-off',
+      'Replace the first machine, while others still run': 'install --restore https://s3.example.com/backups',
+      'Restore a cluster that has lost all machines': 'install --restore https://s3.example.com/backups --machines-are-off',
     },
     guides: ['firewall', 'sites', 'external-ca', 'disaster-recovery'],
   },

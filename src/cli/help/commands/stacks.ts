@@ -133,7 +133,7 @@ export const stackTexts: CommandTexts = {
   'stack pause': { summary: 'stop deploying new commits', examples: { 'Keep the deployed commit': 'stack pause shop' }, guides: ['git'] },
   'stack resume': {
     summary: 'deploy new commits again',
-    text: 'Deploy the latest commit, even if it has failed before, and follow the repository again.',
+    text: 'Deploy the latest commit, even if it has failed before, and follow the repository again. This also builds an image again that was lost with its machine.',
     examples: { 'Continue after a pause or a rollback': 'stack resume shop --wait' },
     guides: ['git'],
   },

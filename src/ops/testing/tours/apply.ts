@@ -35,5 +35,5 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1' });
   await ops.bindVolume(context, { slot: 'db/1', node: 'n1' });
   assert.match((await context.store.get(keyOf('demo', 'volume', 'db', '1'))).kv?.value ?? '', /"data.slot-1"/);
-  await assert.rejects(ops.bindVolume(context, { slot: 'db/1', node: 'n1' }), /is bound to a node already/);
+  await assert.rejects(ops.bindVolume(context, { slot: 'db/1', node: 'n1' }), /could not bind db\/1/);
 };

@@ -178,3 +178,13 @@ test('a backup of the cluster that stays on its machine is a notice, if all targ
   cluster.put('backup-target', { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at }, 'far');
   assert.deepEqual(found({ at }), []);
 });
+
+test('while a restored cluster is frozen, its silent nodes are no problem', () => {
+  const cluster = running();
+  const [at, meta] = [timestamp(cluster.nowMs), cluster.tables.meta?.record ?? assert.fail()];
+  cluster.die('node-1');
+  for (const confirmed of [false, true]) {
+    cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed } });
+    assert.equal(lines(cluster).join().includes('node_doubt'), confirmed);
+  }
+});

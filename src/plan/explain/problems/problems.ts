@@ -4,7 +4,9 @@ import { explain, explainReason } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
-import { byId, keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
+import { byId, keyIdsOf, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
+import { adviceAfterLoss } from '#plan/explain/after-loss.ts';
+import type { DataFacts } from '#plan/volumes/adoption.ts';
 import {
   certificateProblems,
   channelProblems,
@@ -65,6 +67,9 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
   if (misfit) return [clusterProblemOf('store', explainReason(misfit))];
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
+  const [[meta], stackRecords] = [validRecordsOf(all, 'cluster'), byId(all, 'stack')];
+  let dataFacts: DataFacts | undefined;
+  const data = (): DataFacts => (dataFacts ??= dataFactsIn(facts));
   const found = new Map<string, ClusterProblem>();
   for (const problem of checks.flatMap((check) => check(facts))) {
     const { message, reason, subject } = problem;
@@ -77,9 +82,19 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
     // Other replicas have other data.
     const lacksData = reason === 'copy_missing' || reason === 'data_on_deleted_node';
     const severity = !status || problem.severity === 'notice' ? problem.severity : isDown || lacksData ? 'critical' : 'warning';
-    found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity });
+    const service = services.get(name);
+    const advice = service
+      ? adviceAfterLoss({ meta, service, stack: stackRecords.get(stack ?? ''), data }, reason, problem.advice)
+      : problem.advice;
+    found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity, advice });
   }
   return [...found.values()].sort(bySeverity);
+}
+
+function dataFactsIn({ all }: ProblemFacts): DataFacts {
+  const liveness = byId(all, 'liveness');
+  const liveNodes = validRecordsOf(all, 'node').filter(({ node_id: id }) => liveness.has(id));
+  return { liveNodes, volumes: validRecordsOf(all, 'volume'), instances: validRecordsOf(all, 'instance') };
 }
 
 /** Finds invalid records, and unknown fields and keys. */

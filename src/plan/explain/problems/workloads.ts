@@ -44,6 +44,8 @@ function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: 
 /** Finds lost nodes, and the conditions of all nodes. */
 export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
   const [liveness, ofCondition] = [byId(facts.all, 'liveness'), conditionReader(facts)];
+  // No agent reports to a frozen cluster, which is a problem of its own.
+  const isFrozen = validRecordsOf(facts.all, 'cluster')[0]?.restore?.confirmed === false;
   return validRecordsOf(facts.all, 'node').flatMap((record) => {
     const { conditions = [], node_id: node } = record;
     const [subject, about, state] = [`node/${node}`, { node, edit: editCommand('node', node) }, nodeStateOf(record)];
@@ -51,7 +53,9 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
     const absence = explain(state === 'failed' ? 'node_failed' : lost ? 'node_lost' : 'node_doubt', { node });
     const closing = new Set(faultsOf(record).flatMap(({ closes, condition }) => (closes ? condition : [])));
     return [
-      ...(liveness.has(node) || state === 'pending' ? [] : [clusterProblemOf(subject, { ...absence, since: lost?.since }, about)]),
+      ...(liveness.has(node) || isFrozen || state === 'pending'
+        ? []
+        : [clusterProblemOf(subject, { ...absence, since: lost?.since }, about)]),
       ...conditions
         .filter((one) => one !== lost)
         .flatMap((one) =>

@@ -2,6 +2,8 @@
 // come from the plan of the same snapshot, statuses, reasons that agents reported, and recent events.
 // Guarantees: pure; decides nothing; every obstacle has advice for the operator.
 // The caller must: pass the plan of the same snapshot.
+import { adviceAfterLoss } from '#plan/explain/after-loss.ts';
+import { dataFactsOf } from '#plan/volumes/adoption.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Event } from '#model/core/generated.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
@@ -82,12 +84,18 @@ function begin(input: WhyInput): Why {
     plans.set(ms, plan);
     return plan;
   };
-  const signers = signingApis(recordsOf(input.snapshot.tables.controllers));
+  const { tables } = input.snapshot;
+  const signers = signingApis(recordsOf(tables.controllers));
+  const corrected = (name: string | undefined, reason: string, advice: string): string => {
+    const service = tables.services.get(name ?? '')?.record;
+    const [meta, stack] = [tables.meta?.record, tables.stacks.get(service?.stack ?? '')?.record];
+    return service ? adviceAfterLoss({ meta, service, stack, data: () => dataFactsOf(tables) }, reason, advice) : advice;
+  };
   return {
     ...input,
     planIn,
     context: createContext(input.snapshot),
-    tables: input.snapshot.tables,
+    tables,
     answer,
     soon: input.leader === undefined ? 'when a controller leads' : 'now',
     block: (
@@ -102,7 +110,7 @@ function begin(input: WhyInput): Why {
         message,
         ...(since !== undefined && { since }),
         ...(retryAt !== undefined && { retry_at: retryAt }),
-        advice: advice ?? adviceOn(reason, { signers, ...about }, details),
+        advice: corrected(about?.service, reason, advice ?? adviceOn(reason, { signers, ...about }, details)),
         ...reportedMark(details),
       });
     },

@@ -7,7 +7,8 @@ import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { copiesOf, databaseSuffix, isIdentified } from '#plan/volumes/copy-ids.ts';
 
 /** A backup that is due may wait for the next check, or for a controller that restarts. */
 const oldMs = dayMs + 2 * 3_600_000;
@@ -47,6 +48,14 @@ export function restoredContent(tables: ClusterTables): string[] {
     ...[...nodes.values()].map(({ key, record: { ip, labels, roles } }) => JSON.stringify([key, ip, labels, roles])),
     ...saved.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),
   ];
+}
+
+/** Returns the nodes, and the copies that slots have on them. A backup that has one which has ended since would misdirect a restore. */
+export function dataPlaces({ nodes, volumes }: ClusterTables): Set<string> {
+  const places = entriesOf(volumes).flatMap(({ key, record }) =>
+    ['', ...[...copiesOf(record).values()].filter(isIdentified)].map((id) => `${key} ${record.node_id} ${id.replace(databaseSuffix, '')}`),
+  );
+  return new Set([...nodes.keys(), ...places]);
 }
 
 /** The target for the backups of the cluster. `version` changes with its location and its keys. */

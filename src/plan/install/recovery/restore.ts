@@ -52,7 +52,7 @@ export function takenOver(node: Node, { ip, isIngress, machineId }: { ip: string
 }
 
 /** Returns the workloads that stop if the restore is confirmed, each as `SERVICE/INSTANCE`. */
-function unknownWorkloads({ assignments }: Restored, { node_id: nodeId, workloads }: NodeState): string[] {
+export function unknownWorkloads({ assignments }: Pick<Restored, 'assignments'>, { node_id: nodeId, workloads }: NodeState): string[] {
   const keyOf = ({ instance_id: id, revision, service }: Workload): string => `${service}/${id} ${revision}`;
   const known = new Set(assignments.filter(({ desired, node_id: id }) => id === nodeId && desired === 'running').map(keyOf));
   return workloads.filter((one) => !known.has(keyOf(one))).map(({ instance_id: id, service }) => `${service}/${id}`);
@@ -72,7 +72,7 @@ export function restoreRisks(restored: Restored, { node_id: lostId }: Restore, s
       ];
     }),
     ...unseen.map((id) => `node/${id} was not checked`),
-    ...(lostData.length === 0 ? [] : [`the backup does not contain the data that ${lostData.join(', ')} had on node/${lostId}`]),
+    ...(lostData.length === 0 ? [] : [`the volumes that ${lostData.join(', ')} had on node/${lostId} are not restored yet`]),
   ];
 }
 

@@ -1,0 +1,133 @@
+// A cluster that was restored from before a move: what `problems` advises, and what `volume bind` accepts.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Node } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { opContext } from '#ops/testing/context.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { explain } from '#plan/explain/why/why.ts';
+import { clusterId } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
+import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
+import { readExisting } from '#ops/store/read.ts';
+import { bindVolume } from './bind.ts';
+
+const at = '2026-01-01T00:00:00Z';
+
+/** The records expect the volume that db and cron share on n0. n1 reports a copy. */
+function restored(report: Partial<Node> = {}, isRestored = true): RestoringCluster {
+  const cluster = new RestoringCluster([withData('db'), withData('cron')]);
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  if (isRestored) cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed: true } });
+  for (const service of ['db', 'cron']) {
+    const record = cluster.tables.volumes.get(service)?.get('0')?.record ?? assert.fail();
+    cluster.put('volume', { ...record, copies: { data: 'first' } }, service, '0');
+  }
+  change(cluster, 'n1', { volumes: ['data'], ...report });
+  return cluster;
+}
+
+function change(cluster: RestoringCluster, id: string, fields: Partial<Node>): void {
+  cluster.put('node', { ...(cluster.node(id) ?? assert.fail()), ...fields });
+}
+
+function lose(cluster: RestoringCluster, isDeleted = true): RestoringCluster {
+  cluster.die('n0');
+  if (isDeleted) cluster.delete(cluster.key('node', 'n0'));
+  cluster.wait(600);
+  return cluster;
+}
+
+function reportMissing(cluster: RestoringCluster, services = ['db', 'cron']): RestoringCluster {
+  const reason = reasonFields(reasonOf('copy_missing', { problem: 'missing', volumes: ['data'] }));
+  for (const service of services) {
+    const [[instance = assert.fail()], [assignment = assert.fail()]] = [cluster.instances(service), cluster.assignments(service)];
+    cluster.put('assignment', { ...assignment, copies: { data: 'first' } }, 'n0', service, instance.instance_id);
+    cluster.put('instance', { ...instance, state: 'unhealthy', ...reason });
+  }
+  return cluster;
+}
+
+async function contextOf(cluster: RestoringCluster) {
+  const context = { ...opContext(), clusterId };
+  const lease = await context.store.leaseGrant(3600);
+  for (const [key, { value }] of cluster.store)
+    await context.store.transact([], [{ type: 'put', key, value, ...(key.includes('/liveness/') && { lease }) }]);
+  return context;
+}
+
+async function adviceIn(cluster: RestoringCluster): Promise<string[]> {
+  const { all } = await readSnapshot(await contextOf(cluster));
+  const facts = { all, nowMs: cluster.nowMs, leader: 'c', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  const why = explain({ snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'c' }, { kind: 'service', ids: ['db'] });
+  const problems = findProblems(facts).filter(({ subject }) => subject.startsWith('service/db'));
+  return [problems, why?.blocked ?? []].map((list) => list.map(({ advice }) => advice).join('\n'));
+}
+
+async function bind(cluster: RestoringCluster, node: string, machineIsOff = false): Promise<void> {
+  const context = await contextOf(cluster);
+  await bindVolume(context, { slot: 'db/0', node, machineIsOff });
+  for (const service of ['db', 'cron']) {
+    const key = keyOf(clusterId, 'volume', service, '0');
+    cluster.putText(key, (await context.store.get(key)).kv?.value ?? '');
+  }
+  cluster.wait(5);
+}
+
+test('the copy on another node is named before a restore, and only a bind starts the services on it', async () => {
+  for (const [cluster, flag] of [
+    [lose(restored()), ' --machine-is-off'],
+    [lose(restored(), false), ' --machine-is-off'],
+    [reportMissing(restored()), ''],
+  ] as const) {
+    for (const advice of await adviceIn(cluster))
+      assert.match(advice, new RegExp(`^first check .* volume bind db/0 n1${flag}; otherwise .*backup restore`, 'm'));
+    assert.equal(cluster.homeOf(), 'n0');
+    if (flag) await assert.rejects(bind(cluster, 'n1'), /may still run/);
+    await bind(cluster, 'n1', flag !== '');
+    for (const service of ['db', 'cron'])
+      assert.partialDeepStrictEqual(cluster.assignments(service), [{ node_id: 'n1', desired: 'running', copies: { data: 'any' } }]);
+  }
+});
+
+test('a copy with another identity on the recorded node is adopted in the same way', async () => {
+  const cluster = reportMissing(restored({ volumes: [] }));
+  await assert.rejects(bind(cluster, 'n0'), /reports no copy/);
+  change(cluster, 'n0', { volumes: ['data'] });
+  for (const advice of await adviceIn(cluster)) assert.match(advice, /volume bind db\/0 n0;/);
+  await bind(cluster, 'n0');
+  assert.deepEqual(cluster.assignments('db').at(-1)?.copies, { data: 'any' });
+});
+
+test('a marked copy, that of another replica, and one beside usable data are neither named nor accepted', async () => {
+  const foreign = lose(restored());
+  foreign.put('volume', { service: 'db', slot: '1', node_id: 'n1', sources: ['data'], created_at: at }, 'db', '1');
+  for (const [cluster, refusal] of [
+    [lose(restored({ marked_volumes: ['data'] })), /reports no copy/],
+    [lose(restored({ volumes: ['other'] })), /reports no copy/],
+    [foreign, /reports no copy/],
+    [restored(), /bound to node n0 already/],
+  ] as const) {
+    assert.doesNotMatch((await adviceIn(cluster)).join(), /volume bind/);
+    await assert.rejects(bind(cluster, 'n1', true), refusal);
+  }
+});
+
+test('no slot follows that can start on another volume of its own', async () => {
+  const cluster = reportMissing(restored(), ['db']);
+  cluster.put('volume', { service: 'cron', slot: '0', node_id: 'n0', sources: ['data', 'mails'], created_at: at }, 'cron', '0');
+  await assert.rejects(bind(cluster, 'n1'), /cron\/0 runs with it/);
+});
+
+test('without a restore of the cluster, another copy is not advised', async () => {
+  assert.doesNotMatch((await adviceIn(lose(restored({}, false)))).join(), /volume bind/);
+});
+
+test('the deletion of a silent node advises no drain', async () => {
+  const cluster = restored();
+  cluster.die('n0');
+  const context = await contextOf(cluster);
+  await assert.rejects(refuseNodeInUse(context, 'n0', await readExisting(context, 'node', ['n0'])), { next: /^The node does not respond/ });
+});

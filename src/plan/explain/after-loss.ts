@@ -1,0 +1,53 @@
+// Corrects the advice for a service that has lost its data or its image with a machine, for `problems` and `why`. Pure.
+import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
+import { rebuildCommand } from '#model/core/commands.ts';
+import type { ReasonCode } from '#model/explain/reasons.ts';
+import { hasLostImage } from '#plan/stacks/built-images.ts';
+import { adoptableOn, type DataFacts, mayAdopt, whyUnusable } from '#plan/volumes/adoption.ts';
+
+interface LossFacts {
+  meta: ClusterMeta | undefined;
+  service: Service;
+  stack: Stack | undefined;
+  /** Called only for a reason that a loss can cause. */
+  data: () => DataFacts;
+}
+
+const ofBoth: readonly ReasonCode[] = ['bound', 'no_node'];
+const ofImage = new Set<string>([...ofBoth, 'image_missing'] satisfies ReasonCode[]);
+const ofData = new Set<string>([
+  ...ofBoth,
+  'copy_marked',
+  'copy_missing',
+  'data_on_deleted_node',
+  'data_on_failed_node',
+  'local_volume',
+] satisfies ReasonCode[]);
+const mostNamed = 4;
+
+/** Returns the advice for a reason: first a copy that the restored records do not know, then a lost image, else the usual advice. */
+export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string): string {
+  const { data, meta, service, stack } = facts;
+  const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
+  const advice = isLost ? `no running node has its image; build it again: ${rebuildCommand(stack)}` : usual;
+  // Without a restore, the records know each move, so another copy is one that an operator has released.
+  const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
+  if (copies.length === 0) return advice;
+  return `first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
+}
+
+function describeCopies(facts: DataFacts, name: string): string[] {
+  const texts = facts.volumes.flatMap((record) => {
+    const why = record.service === name ? whyUnusable(facts, record) : undefined;
+    if (!why) return [];
+    const [condition, flag] = why === 'silent' ? [`, and ${record.node_id} is off`, ' --machine-is-off'] : ['', ''];
+    return facts.liveNodes.flatMap((node) => {
+      const [volumes, id] = [adoptableOn(facts, record, node), node.node_id];
+      const command = `photoncloud-ctl volume bind ${name}/${record.slot} ${id}${flag}`;
+      return volumes.length === 0
+        ? []
+        : `node ${id} reports ${volumes.join(', ')}. If the app last ran on that copy${condition}: ${command}`;
+    });
+  });
+  return texts.slice(0, mostNamed);
+}

@@ -212,6 +212,7 @@ test('a refused commit changes nothing, only a deployer sees why, and only a use
   const { commit, state } = await push('web:2', 'ports: ["${PORT}"]');
   assert.deepEqual([state, await image(), await problems()], ['failed', 'web:1', ['warning commit_failed']]);
   assert.match(await notes(), /compose\.yaml:4/);
+  assert.match(JSON.stringify(await ops.listProblems(admin)), /a deployer sees the details with/);
   assert.doesNotMatch(JSON.stringify((await api.store.list('')).kvs), /hunter2/);
   await assert.rejects(ops.commitNotes(contextOf({ name: 'vera', roles: [{ role: 'viewer' }] }), { stack }), { code: 'api_denied' });
   git.requests.length = 0;

@@ -107,6 +107,7 @@ export class Connections {
     try {
       dialled = await dial({
         ...this.#dialOptions(target, route),
+        instanceId: route.instanceId,
         namedPort: route.namedPort,
         hasPreamble: route.hasPreamble,
         serverName: part === undefined ? undefined : serverNameOfPart(part),

@@ -15,6 +15,8 @@ import { noteCarrier } from '#mesh-agent/io/splice.ts';
 
 export interface DialOptions {
   address: Address;
+  /** Errors name it in place of the address, because the visitors of a route read them. */
+  instanceId?: string | undefined;
   transport: Transport;
   /** The port of the app, if the mesh port leads to several. */
   namedPort?: NamedPort | undefined;
@@ -40,13 +42,15 @@ export interface Dialled {
   fingerprintSha256: string | undefined;
 }
 
+const nameOf = ({ address: { host, port }, instanceId }: DialOptions): string => instanceId ?? `${host}:${port}`;
+
 /** Connects to an endpoint. Throws CallFailure connect_failed, identity_mismatch or no_identity. */
 export async function dial(options: DialOptions): Promise<Dialled> {
   const { transport, identity } = options;
   if (transport !== 'plain' && !identity) {
     throw new CallFailure('no_identity', `calls to ${options.service} need a certificate, and this service has no valid one`);
   }
-  const tcp = await openTcp(options.clock, options.address, options.connectMs);
+  const tcp = await openTcp(options.clock, options.address, options.connectMs, nameOf(options));
   if (transport === 'plain' && options.hasPreamble) tcp.write(preambleOf(options.namedPort));
   if (transport === 'plain' || !identity) return { stream: tcp, fingerprintSha256: undefined };
   try {
@@ -58,13 +62,13 @@ export async function dial(options: DialOptions): Promise<Dialled> {
 }
 
 /** Connects before a deadline. Throws CallFailure connect_failed. */
-export function openTcp(clock: Clock, { host, port }: Address, timeoutMs: number): Promise<Socket> {
+export function openTcp(clock: Clock, { host, port }: Address, timeoutMs: number, name = `${host}:${port}`): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connectTcp({ host, port, allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
-    const fail = (cause: Error): void => {
+    const fail = (cause: NodeJS.ErrnoException): void => {
       giveUp();
       socket.destroy();
-      reject(new CallFailure('connect_failed', `could not connect to ${host}:${port}: ${cause.message}`, { cause }));
+      reject(new CallFailure('connect_failed', `could not connect to ${name}: ${cause.code ?? cause.message}`, { cause }));
     };
     const owner = { destroy: fail };
     const onLate = contain(what, owner, () => fail(new Error(`no response within ${timeoutMs} ms`)));
@@ -108,9 +112,8 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       tls.destroy();
       reject(failure);
     };
-    const { host, port } = options.address;
     const broken = (message: string, cause?: Error): void =>
-      fail(new CallFailure('connect_failed', `TLS handshake with ${host}:${port} failed: ${message}`, { cause }));
+      fail(new CallFailure('connect_failed', `TLS handshake with ${nameOf(options)} failed: ${message}`, { cause }));
     const owner = { destroy: (error: Error) => broken(error.message, error) };
     const onLate = contain(what, owner, () => broken(`timed out after ${options.handshakeMs} ms`));
     const onError = contain(what, owner, owner.destroy);
@@ -123,7 +126,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       const verdict = checkServer(tls, identity, options);
       if (!verdict.ok) {
         options.onRefused(verdict);
-        return fail(new CallFailure('identity_mismatch', `${host}:${port} is not ${options.service}: ${verdict.message}`));
+        return fail(new CallFailure('identity_mismatch', `${nameOf(options)} is not ${options.service}: ${verdict.message}`));
       }
       resolve({ stream: tls, fingerprintSha256: verdict.fingerprintSha256 });
     };

@@ -410,7 +410,7 @@ export class Calls {
       // Endpoints with repeated failures are down, unless the list of endpoints is outdated.
       const isDown = !(discovery.staleMs() ?? 0) && routes.every((route) => this.#balancer.isEjected(route.key));
       const hopeful = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
-      if (!hopeful || !(await this.#wait(call))) throw withoutAddress(failure, key);
+      if (!hopeful || !(await this.#wait(call))) throw failure;
       tried.clear();
     }
     metrics.retries.inc({ source: service, target });
@@ -476,11 +476,4 @@ const droppedFrom = ({ hasSidecar }: Route) => (hasSidecar ? noneDropped : ownIn
 /** Returns a failure if the called mesh agent could not reach its app: another instance may work. */
 function appUnreachable(code: string): CallFailure | undefined {
   return code === 'app_unreachable' ? new CallFailure(code, "the instance's mesh agent could not reach the app") : undefined;
-}
-
-/** Names the instance in place of its address, because the visitors of a route read the message. `key`: that of its route. */
-function withoutAddress(failure: CallFailure, key: string): CallFailure {
-  const [instance = '', address = key] = key.split('@');
-  const message = failure.message.replace(address, instance).replaceAll(` ${address}`, '');
-  return new CallFailure(failure.code, message, { cause: failure });
 }

@@ -198,9 +198,9 @@ export function followingProblems({ all }: ProblemFacts): ClusterProblem[] {
   const statuses = byId(all, 'stack-status');
   return validRecordsOf(all, 'stack').flatMap(({ source, stack }) => {
     const status = statuses.get(stack);
-    const { message, notes_version: notes, retry } = status?.attempt ?? {};
+    const { notes_version: notes, retry, since } = status?.attempt ?? {};
     return (source?.git ? followingObstacles(stack, source.git, status) : []).map((one) => {
-      const hasNotes = notes !== undefined && [message, retry?.message].some((text) => text && one.message.endsWith(text));
+      const hasNotes = notes !== undefined && one.reason !== 'following_paused' && [since, retry?.since].includes(one.since);
       const hint = hasNotes ? `; a deployer sees the details with: photoncloud-ctl stack status ${stack}` : '';
       return { ...clusterProblemOf(`stack/${stack}`, { ...one, message: one.message + hint }), stack };
     });

@@ -154,7 +154,7 @@ x-photoncloud:
   routes:
     - { host: example.org }
     - { host: example.org, path: /admin, allow: [10.0.0.0/8] }
-    - { host: www.example.org, redirect: { to: "https://example.org" } }`),
+    - { host: www.example.org, redirect: { to: "https://example.org", permanent: true } }`),
     examples: { 'Add a domain without the file': 'domain add shop-web shop.example.org', 'See the certificates': 'tls list' },
     fields: ['service.routes'],
     guides: ['routes', 'https'],

@@ -10,7 +10,7 @@ import { printsData } from './result.ts';
 /** Returns the lines that say how to get files or rows out of a volume that no service mounts. */
 export function readingAdvice(volume: string, node: string): string {
   return `To find its files, run on ${node}: sudo docker volume inspect ${visible(volume)}
-To copy rows of a database from it, see: photoncloud-ctl backup restore --help\n`;
+To copy files or rows from it, see: photoncloud-ctl backup restore --help\n`;
 }
 
 /** Prints the copies that restores and moves of a service have left. Only the agents know their names. */

@@ -86,7 +86,7 @@ export const ingressReasons = {
   accounts_unusable: row(
     { host: 'text', path: 'text', secret: 'text', problem: 'text' },
     ({ host, path, secret, problem }) => `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
-    'check that a controller runs, and that the secret has lines as `htpasswd -nB USER` prints them',
+    'set a user and a password: photoncloud-ctl secret set NAME --stack STACK --basic-auth USER. If it has those, check that a controller runs',
   ),
   ingress_unreachable: row(
     { node: 'text', address: 'text', problem: 'text' },

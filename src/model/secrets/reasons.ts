@@ -4,18 +4,21 @@ import { fact, row } from '#model/core/reason-row.ts';
 import { secretCommand, secretTitle } from './secrets.ts';
 
 export const secretReasons = {
-  /** `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. */
+  /**
+   * `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. `use`: `basic_auth` if it
+   * is for the passwords of a route.
+   */
   secret_missing: row(
-    { scope: 'text', name: 'text', lacks: 'text', version: 'text?' },
+    { scope: 'text', name: 'text', lacks: 'text', version: 'text?', use: 'text?' },
     ({ lacks, version, ...id }) => {
       if (lacks === 'secret') return `needs ${secretTitle(id)}, which does not exist`;
       return version === undefined
         ? `names no version of ${secretTitle(id)}`
         : `needs version ${version} of ${secretTitle(id)}, which does not exist`;
     },
-    (_, { lacks, ...id }) =>
+    (_, { lacks, use, ...id }) =>
       lacks === 'secret'
-        ? `create it: ${secretCommand('create', id)}`
+        ? `create it: ${secretCommand('create', id)}${use === 'basic_auth' ? ' --basic-auth USER' : ''}`
         : `apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
   ),
   secret_pending: row(

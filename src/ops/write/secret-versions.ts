@@ -44,7 +44,7 @@ export function outdatedVersions(service: Service, versionsOf: VersionsOf): stri
 /** Throws `invalid_argument` if a secret of the service, or its version, does not exist. `restored`: the revision of a rollback. */
 export function checkVersions(service: Service, versionsOf: VersionsOf, restored?: ServiceRevision): void {
   const ofRoutes = routeSecretsOf(service).map((id) => ({ ...id, version: versionsOf(id)[0] }));
-  const [missing] = [...secretsOf(service), ...ofRoutes].flatMap((used) => secretMissing(used, versionsOf(used)) ?? []);
+  const [missing] = [...secretsOf(service), ...ofRoutes].flatMap((used) => secretMissing(used, versionsOf(used), service) ?? []);
   if (!missing) return;
   const [where, problem] = [`service/${service.name}`, `${explainReason(missing).message}; nothing was written`];
   // A new secret of that name would have another version.

@@ -36,9 +36,14 @@ export function withVersions(service: Service, choose: (used: UsedSecret) => str
 }
 
 /** Returns the reason `secret_missing` unless the version is among `versions`, which are empty if the secret does not exist. */
-export function secretMissing({ name, scope, version }: UsedSecret, versions: readonly string[]): Reason<'secret_missing'> | undefined {
+export function secretMissing(
+  { name, scope, version }: UsedSecret,
+  versions: readonly string[],
+  { routes }: Pick<Service, 'routes'> = {},
+): Reason<'secret_missing'> | undefined {
   if (version !== undefined && versions.includes(version)) return undefined;
-  return reasonOf('secret_missing', { scope, name, lacks: versions.length === 0 ? 'secret' : 'version', version });
+  const use = routes?.some((route) => route.basic_auth === name) ? 'basic_auth' : undefined;
+  return reasonOf('secret_missing', { scope, name, lacks: versions.length === 0 ? 'secret' : 'version', version, use });
 }
 
 /** Describes the versions of secrets with which a service runs a previous revision; undefined if it has no secrets. */

@@ -6,7 +6,7 @@ const user = { name: 'name of the user' };
 export const accessTexts: CommandTexts = {
   login: {
     summary: 'log in to a cluster from this machine',
-    text: 'Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nFor the first login on a laptop, install the same package there, and use your invitation link: the command then asks for a new password. `install` prints the link of the first admin, and `sudo photoncloud-ctl user invite` on the first machine prints another one. `user invite` and `token create` also print the whole login command.\nA CI pipeline needs no login: see `explain connection`.',
+    text: 'Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nFor the first login on a laptop, install the same package there, and use your invitation link: the command then asks for a new password. In a terminal, `install` prints the link of the first admin, and `sudo photoncloud-ctl user invite` on the first machine prints another one. `user invite` and `token create` also print the whole login command.\nA CI pipeline needs no login: see `explain connection`.',
     args: { url: 'address of a controller, or several with commas; or an invitation link' },
     examples: {
       'Accept an invitation: paste its link when asked': 'login https://10.0.0.1:8443',

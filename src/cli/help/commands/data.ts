@@ -125,7 +125,7 @@ export const dataTexts: CommandTexts = {
     text: [
       'Replace the data of a service with a backup. The command asks first. The service runs until the backup is read, and then stops briefly. The replaced data, with all later writes, is kept as VOLUME.outdated-TIME.',
       'To get back only some files or rows, restore into a new volume with --as. To read replaced data, copy it into a new volume with `volume copy`. Then continue on the node of that volume, here named old.',
-      'For files, `sudo docker volume inspect old` shows their path. Put them back with `cp FILE SERVICE:PATH`.',
+      'For files, `sudo docker volume inspect old` shows their path. Fetch a file with `ssh NODE sudo cat PATH > FILE`, and put it back with `cp FILE SERVICE:PATH`.',
       'For rows, start a second server with the image and the mount path of the service, as in `sudo docker run -d --name old -v old:/var/lib/postgresql/data postgres:15`. Save the rows with `sudo docker exec old psql -U USER -c "COPY (SELECT …) TO STDOUT" > rows`, and load them with `exec -T SERVICE psql -U USER -c "COPY orders FROM STDIN" < rows`.',
     ].join('\n'),
     args: backup,

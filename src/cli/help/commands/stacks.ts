@@ -41,7 +41,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack pull': {
     summary: 'update services to the newest image of their tag',
-    text: 'Update services to the images that their tags name now. Unlike `stack deploy`, this also updates databases and services with host access. It needs no compose file.',
+    text: 'Update services to the images that their tags name now. Unlike `stack deploy`, this also updates databases and services with host access. It needs no compose file. To deploy the latest commit of a repository at once, use `stack resume`.',
     args: ofStack,
     examples: { 'Update the image of the database': 'stack pull shop db --wait' },
     guides: ['images'],
@@ -132,9 +132,9 @@ export const stackTexts: CommandTexts = {
   },
   'stack pause': { summary: 'stop deploying new commits', examples: { 'Keep the deployed commit': 'stack pause shop' }, guides: ['git'] },
   'stack resume': {
-    summary: 'deploy new commits again',
+    summary: 'deploy the latest commit now, and follow new commits again',
     text: 'Deploy the latest commit, even if it has failed before, and follow the repository again. This also builds an image again that was lost with its machine.',
-    examples: { 'Continue after a pause or a rollback': 'stack resume shop --wait' },
+    examples: { 'Deploy a push at once, or continue after a pause or a rollback': 'stack resume shop --wait' },
     guides: ['git'],
   },
   'stack approve': {

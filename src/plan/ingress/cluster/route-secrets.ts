@@ -1,9 +1,10 @@
 // Decides which versions of secrets the ingress nodes get for their routes.
 // Guarantees: an invalid record of a secret keeps the published version, and a kept route keeps its secrets.
 import type { IngressTable } from '#model/core/generated.ts';
-import { explain } from '#model/explain/reasons.ts';
+import { explainReason } from '#model/explain/reasons.ts';
 import { proxyKey, type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { publishedSecretsOf, routeSecretsOf } from '#plan/secrets/consumers.ts';
+import { secretMissing } from '#plan/secrets/versions.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import type { Claim } from './claim.ts';
@@ -29,12 +30,9 @@ export function settleSecrets(
     const service = own[0]?.isKept ? undefined : services.get(name)?.record;
     for (const id of service ? routeSecretsOf(service) : own.flatMap((claim) => keptOf({ ...claim, ...claim.options }))) {
       const version = currentVersion(context, id, published.get(secretKey(id))?.version);
+      const missing = version === undefined && service && secretMissing({ ...id, version }, [], service);
       if (version !== undefined) settled.set(secretKey(id), { ...id, version });
-      else if (service)
-        problems.set(name, [
-          ...(problems.get(name) ?? []),
-          { type: 'secret_missing', ...explain('secret_missing', { ...id, lacks: 'secret' }) },
-        ]);
+      if (missing) problems.set(name, [...(problems.get(name) ?? []), { type: 'secret_missing', ...explainReason(missing) }]);
     }
   }
   return settled.size === 0 ? undefined : [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));

@@ -163,7 +163,7 @@ function backUpDaily(
     files: diskFiles,
     log,
     clusterId: settings.cluster.cluster_id,
-    basis: () => (controller.knowsCluster() ? basisIn(controller.tables, authorities.caIds()) : undefined),
+    basis: () => (controller.knowsCluster() ? basisIn(controller.tables, authorities.caIds(), settings) : undefined),
     target: () => (controller.leads() ? clusterTargetOf(controller.tables, settings.backup?.target) : undefined),
     places: () => dataPlaces(controller.tables),
     onStatus: (status) => api.noteBackup(status),

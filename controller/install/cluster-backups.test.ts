@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { Controller } from '#model/core/generated.ts';
+import { emptyTables } from '#plan/core/cluster/snapshot.ts';
 import { checkBackups } from '#plan/explain/doctor/store.ts';
 import { backupProblems, type ClusterTarget } from '#plan/install/recovery/cluster-backups.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
-import { startBackups } from './cluster-backups.ts';
+import { basisIn, startBackups } from './cluster-backups.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 
@@ -202,4 +203,9 @@ test('a new recovery key gets a backup without the usual pause, so that the cont
   world.recipient = 'age1b';
   await clock.advance(minuteMs);
   assert.equal(written.length, 2);
+});
+
+test('a change of [backup] changes the basis, so that a restore does not lose it', () => {
+  const tables = emptyTables('demo');
+  assert.notDeepEqual(basisIn(tables, [], { backup: { copy_command: 'cp $1 /mnt' } }), basisIn(tables, [], {}));
 });

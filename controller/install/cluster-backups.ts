@@ -136,13 +136,18 @@ async function check(
   }
 }
 
-/** Returns the basis of a backup in these records. A drill has none, so it writes and copies no backup. */
-export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> | undefined {
+/** Returns the basis of a backup: these records, and `[backup]`, which a restore keeps. A drill has none, so it writes and copies no backup. */
+export function basisIn(
+  tables: ClusterTables,
+  caIds: string[],
+  { backup }: Pick<ControllerSettings, 'backup'>,
+): Omit<BackupBasis, 'recipient'> | undefined {
   if (whyReadOnly(tables.meta?.record)) return undefined;
   const { masterKeys, nodes, revoked } = tables;
   const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
   const keyIds = masterKeys ? keysInUse(masterKeys.record) : [];
-  return { content: restoredContent(tables), caIds, keyIds, nodeIds: [...nodes.keys()], certificates };
+  const content = [...restoredContent(tables), JSON.stringify(backup ?? {})];
+  return { content, caIds, keyIds, nodeIds: [...nodes.keys()], certificates };
 }
 
 /**

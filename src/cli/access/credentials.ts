@@ -38,8 +38,7 @@ export function addCredentialCommands(program: Command, env: Environment): void 
         context.terminal.out(`${name} ${ended.id} ${done}\n`);
         if (!remaining) return;
         printRemaining(context, 'this token', remaining);
-        const command = `photoncloud-ctl audit list --actor ${visible(user)}`;
-        context.terminal.err(`To see what ${visible(user)} did, and which secrets to replace (secret_read): ${command}\n`);
+        printAuditHint(context, user);
       });
     });
   }
@@ -87,6 +86,12 @@ function printList(context: Context, all: CredentialSummary[]): void {
     one.expires_at ?? '',
     one.created_by ?? '',
   ]);
+}
+
+/** Prints how to review what an actor did, once its access has ended. */
+export function printAuditHint({ terminal }: Context, actor: string): void {
+  const name = visible(actor);
+  terminal.err(`To see what ${name} did, and which secrets to replace (secret_read): photoncloud-ctl audit list --actor ${name}\n`);
 }
 
 /** Prints what a user or a token has created: first what has ended with it, then what stays. */

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { personRoles, type RoleBinding } from '#plan/access/person.ts';
-import { printLink, printLoginCommand, printRemaining } from './credentials.ts';
+import { printAuditHint, printLink, printLoginCommand, printRemaining } from './credentials.ts';
 
 const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 
@@ -43,6 +43,7 @@ export function addUserCommands(program: Command): void {
     printResult(context, await context.ops.disableUser({ name }), (remaining) => {
       context.terminal.out(`user ${name} disabled; its sessions and personal tokens are revoked\n`);
       printRemaining(context, name, remaining);
+      printAuditHint(context, name);
     });
   });
   group

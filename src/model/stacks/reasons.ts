@@ -55,7 +55,7 @@ export const stackReasons = {
     { stack: 'text', commit: 'text', problem: 'text' },
     ({ commit, problem }) => `commit ${commit} has failed: ${problem}`,
     (_about, { stack }) =>
-      `push a fix, or correct a variable with stack set-env, or an option with stack deploy. To try this commit again: photoncloud-ctl stack resume ${stack}`,
+      `push a fix, or correct a variable with stack set-env, or an option with stack deploy. For the logs of a crash: photoncloud-ctl stack logs ${stack} --previous. To try this commit again: photoncloud-ctl stack resume ${stack}`,
   ),
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },

@@ -72,7 +72,7 @@ async function warnOfData(context: AgentsContext, node: string): Promise<string[
     const problem = problems.get(node);
     if (problem !== undefined) return unknown(problem);
     const names = rows.flatMap(({ mark, node_id: id, volume }) => (id === node ? `${volume} (${mark ?? 'unused'})` : []));
-    return names.length === 0 ? [] : [`this data stays on its machine; copy what you need before you give that up: ${names.join(', ')}`];
+    return names.length === 0 ? [] : [`no service uses this data any more, and it stays on its machine: ${names.join(', ')}`];
   } catch (thrown) {
     if (!(thrown instanceof PhotonError)) throw thrown;
     return unknown(thrown.message);

@@ -1,6 +1,6 @@
 // The files with the output of processes: as followers read them while they are written, shortened and removed.
 import assert from 'node:assert/strict';
-import { appendFileSync, chmodSync, existsSync, mkdtempSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -93,4 +93,11 @@ test('followers get every line of a file that is shortened and removed; a reader
   assert.ok(gap > 0, 'it learns that lines are missing');
   assert.deepEqual(late.slice(0, gap), expected.slice(0, gap));
   assert.deepEqual(late.slice(gap + 1), [...expected, 'the end'].slice(gap + 1 - late.length));
+});
+
+test('a directory in the place of a temporary file of times is replaced', async () => {
+  mkdirSync(join(dir, 'damaged.times.tmp/inside'), { recursive: true });
+  write('damaged', 'line\n');
+  await files.look('damaged');
+  assert.ok(existsSync(join(dir, 'damaged.times')));
 });

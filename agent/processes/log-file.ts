@@ -243,6 +243,8 @@ export class LogFiles {
     const { previousSize, from } = extent;
     const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)].map((one) => `${one.join(' ')}\n`).join('');
     const path = this.#path(name, 'times');
+    // A crash may have left it, and a repair of the disk may have changed its type.
+    await rm(`${path}.tmp`, { force: true, recursive: true });
     await writeFile(`${path}.tmp`, text, { mode: 0o600 });
     await rename(`${path}.tmp`, path);
     extent.timesBytes = text.length;

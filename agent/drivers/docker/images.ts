@@ -83,7 +83,7 @@ export class DockerImages implements ImageStore, PushStore {
     if (image.startsWith('sha256:')) {
       throw new PhotonError('image_missing', `image ${image} is not on this node, and an image id can't be pulled`, {
         facts: { image },
-        next: `If the cluster built it from git, build it again: photoncloud-ctl stack resume STACK --wait. Otherwise send it from a machine whose Docker has it: photoncloud-ctl image push ${image}`,
+        next: `If the cluster built it from git, build it again: photoncloud-ctl stack resume STACK. Otherwise send it from a machine whose Docker has it: photoncloud-ctl image push ${image}`,
       });
     }
     const registry = registryHostOf(image);

@@ -73,28 +73,30 @@ function ipAddress(text: string): string {
 
 function printReconnected(context: DirectContext, { ip, isRestore, result, stepOnNode }: Reconnected): number {
   const { err, out } = context.terminal;
+  // Before the steps, which a user must not begin yet.
+  if (result.failed.length > 0) err(failedText(result.failed, stepOnNode));
   printResult(context, result, ({ frozen, nodes, risks, steps }) => {
     out(nodes.map((id) => `node/${id} uses ${ip}\n`).join(''));
     if (isRestore) out(frozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
-    out(stepsText(steps));
+    out(stepsText(steps, result.failed.length > 0 ? 'Only if those nodes stay unreachable, continue' : 'Next'));
   });
-  if (result.failed.length === 0) return exitCodes.done;
-  const deletions = result.failed.flatMap((name) =>
-    name.startsWith('node/') ? `  photoncloud-ctl node delete ${name.slice(5)} --force\n` : [],
-  );
-  err(`\nCould not reconnect ${result.failed.join(', ')}. Fix that first, and run the same command again.\n`);
-  if (deletions.length > 0) err(`If a machine no longer exists, delete its node:\n${deletions.join('')}`);
-  err(
-    `Without SSH access from here, as behind NAT, run this as root on the node. If SSH still fails, continue without its check:\n  ${stepOnNode}\n`,
-  );
-  return exitCodes.failed;
+  return result.failed.length === 0 ? exitCodes.done : exitCodes.failed;
+}
+
+function failedText(failed: readonly string[], stepOnNode: string): string {
+  const deletions = failed.flatMap((name) => (name.startsWith('node/') ? `  photoncloud-ctl node delete ${name.slice(5)} --force\n` : []));
+  return [
+    `\nCould not reconnect ${failed.join(', ')}. Fix that first, and run the same command again.\n`,
+    deletions.length > 0 ? `If a machine no longer exists, delete its node:\n${deletions.join('')}` : '',
+    `Without SSH access from here, as behind NAT, run this as root on the node. If SSH still fails, continue without its check:\n  ${stepOnNode}\n\n`,
+  ].join('');
 }
 
 const frozenText = (risks: readonly string[]): string => `
 The cluster stays frozen, and its apps continue:
 ${risks.map((risk) => `  ${risk}\n`).join('')}`;
 
-function stepsText(steps: readonly RestoreStep[]): string {
+function stepsText(steps: readonly RestoreStep[], heading = 'Next'): string {
   const lines = steps.flatMap(({ commands, text }, at) => [`  ${at + 1}. ${text}:\n`, ...commands.map((command) => `       ${command}\n`)]);
-  return steps.length === 0 ? '' : `\nNext:\n${lines.join('')}`;
+  return steps.length === 0 ? '' : `\n${heading}:\n${lines.join('')}`;
 }

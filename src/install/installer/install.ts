@@ -429,6 +429,7 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
   photoncloud-ctl cluster reconnect   point the nodes at this machine over SSH, and compare them with the backup
 No volume is restored. If all previous machines are lost, run install --restore again with --machines-are-off.
 To practise while they run, use --drill instead, and do not reconnect.
+Users must log in again, because a restore ends all sessions.${backup?.target ? '\nThe exit code is 1 only because no volume is restored yet.' : ''}
 `);
     return backup?.target ? exitCodes.failed : exitCodes.done;
   }

@@ -48,7 +48,7 @@ export function pushCommand(image: string, node: string): string {
 
 /** Returns the command that builds the images of a stack again. */
 export function rebuildCommand({ source, stack }: Stack): string {
-  return source?.git ? `photoncloud-ctl stack resume ${stack} --wait` : `photoncloud-ctl stack deploy ${stack} --build`;
+  return source?.git ? `photoncloud-ctl stack resume ${stack}` : `photoncloud-ctl stack deploy ${stack} --build`;
 }
 
 export function loginCommand(registry: string, stack?: string): string {

@@ -92,6 +92,14 @@ test('the copy on another node is named before a restore, and only a bind starts
   }
 });
 
+test('a volume on a new machine in the place of the lost one is not advised as a newer copy', async () => {
+  const cluster = reportMissing(restored({ volumes: [] }));
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed: true, node_id: 'n0' } });
+  change(cluster, 'n0', { volumes: ['data'] });
+  for (const advice of await adviceIn(cluster)) assert.match(advice, /^(?![^]*volume bind)[^]*backup restore/);
+});
+
 test('a copy with another identity on the recorded node is adopted in the same way', async () => {
   const cluster = reportMissing(restored({ volumes: [] }));
   await assert.rejects(bind(cluster, 'n0'), /reports no copy/);

@@ -31,7 +31,7 @@ test('on a machine in the place of the lost one, restores come before the confir
     'backup restore db/0 --to n0 --detach',
     'cluster confirm-restore',
     'problems',
-    'stack resume shop --wait',
+    'stack resume shop',
     'backup restore shop-web/0 --to n0',
   ]);
 });
@@ -47,7 +47,7 @@ test('no restore is advised for a service that runs, and none before problems if
 test('after the confirmation, a requested restore is not advised again, and the lost node is deleted last', () => {
   const cluster = restored(true);
   assert.equal(cluster.restore(), undefined);
-  const rest = ['stack resume shop --wait', 'backup restore shop-web/0 --machine-is-off', 'node delete n0 --force'];
+  const rest = ['stack resume shop', 'backup restore shop-web/0 --machine-is-off', 'node delete n0 --force'];
   assert.deepEqual(commandsOf(cluster), ['problems', ...rest]);
 });
 
@@ -56,7 +56,7 @@ test('a built image that no node has is to be built again, not pushed or followe
   const { services, stacks } = cluster.tables;
   const facts = { meta: undefined, service: services.get('shop-web')?.record ?? assert.fail(), stack: stacks.get('shop')?.record };
   const advice = (reason: string): string => adviceAfterLoss({ ...facts, data: () => dataFactsOf(cluster.tables) }, reason, 'usual');
-  for (const reason of ['image_missing', 'bound', 'no_node']) assert.match(advice(reason), /stack resume shop --wait$/);
+  for (const reason of ['image_missing', 'bound', 'no_node']) assert.match(advice(reason), /stack resume shop$/);
   cluster.put('node', { ...(cluster.node('n1') ?? assert.fail()), images: [image] });
   assert.equal(advice('bound'), 'usual');
 });

@@ -46,7 +46,11 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
       text: 'After a minute, see what is missing. If a node has a newer copy of a volume, take it with volume bind, and restore no backup of it',
       commands: ['photoncloud-ctl problems'],
     },
-    { text: `If images were lost with node/${lostId}, build them again`, commands: stacks.map(rebuildCommand) },
+    {
+      // A wait for the deployment would not end before the next step.
+      text: `If images were lost with node/${lostId}, build them again. Continue once stack status shows that the build has ended`,
+      commands: stacks.map(rebuildCommand),
+    },
     { text: restoreText, commands: restores(slots.filter((slot) => !early.includes(slot))) },
     { text: 'Remove the lost node', commands: lost && !isReplaced ? [`photoncloud-ctl node delete ${lostId} --force`] : [] },
   ];

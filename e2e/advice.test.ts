@@ -11,6 +11,8 @@ const inTerminal = [
   /^(install|uninstall|init|dev|upgrade|store|control-plane|cluster (reconnect|recovery-key|seal))\b/,
   /^(cert (init|root|rotate-ca$)|doctor (ingress|store with direct access))/,
   /^(image push|secret encrypt|put|port-forward|login|dashboard)\b/,
+  // The CLI's own help, and a database's client that asks for a password.
+  /^(explain|exec \S+) \S/,
 ];
 
 const lacksLink = (command: string): boolean =>

@@ -60,10 +60,13 @@ async function apply(cluster: Cluster, ...documents: object[]): Promise<string[]
 const unavoidableNote = /: (the job: other services wait|post_start: )/;
 
 /** Returns the warnings of `stack deploy`. `text`: that of the only file, if it is not on the disk. */
-async function deploy(cluster: Cluster, stack: string, paths: readonly string[], text?: string): Promise<string[]> {
+async function deploy(cluster: Cluster, stack: string, paths: readonly string[], texts: readonly string[] = []): Promise<string[]> {
   const request = { names: paths.map((path) => basename(path)), directory: dirname(paths[0] ?? ''), env_files: [], profiles: [] };
   const variables = new Map([['PASSWORD', 'a password']]);
-  const readFile: typeof readLocal = (path) => (text !== undefined && path === paths[0] ? { kind: 'file', text } : readLocal(path));
+  const readFile: typeof readLocal = (path) => {
+    const text = texts[paths.indexOf(path)];
+    return text === undefined ? readLocal(path) : { kind: 'file', text };
+  };
   const { builds, bundle, images } = packBundle(request, { home: '/home/anna', variables, read: readFile }, stack);
   const built = Object.fromEntries(builds.map(({ image }) => [image, imageId]));
   const whole = { ...bundle, built, machine_id: '1'.repeat(32), image_volumes: Object.fromEntries(images.map((image) => [image, []])) };
@@ -120,6 +123,14 @@ function recordWith(fields: Document): Document {
   };
 }
 
+/** Deploys the compose file of a page. One with `!override` changes a file that has a published port and a route. */
+async function deployExample(cluster: Cluster, text: string): Promise<string[]> {
+  if (!text.includes('!override')) return deploy(cluster, 'shop', ['/srv/shop/compose.yaml'], [text]);
+  const web = { image: 'web', ports: ['8080:8080'], 'x-photoncloud': { routes: [{ host: 'shop.example.org' }] } };
+  await ops.setSecret(cluster, { name: 'testers', stack: 'shop', value: btoa('a value') });
+  return deploy(cluster, 'shop', ['/srv/shop/compose.yaml', '/srv/shop/other.yaml'], [JSON.stringify({ services: { web } }), text]);
+}
+
 /** These configure Prometheus. */
 const isForeign = (first: Document): boolean => 'groups' in first || 'scrape_configs' in first;
 
@@ -148,16 +159,20 @@ for (const page of ['README.md', ...globSync('docs/{getting-started,concepts,gui
       await furnish(cluster);
       const warnings =
         'services' in first
-          ? await deploy(cluster, 'shop', ['/srv/shop/compose.yaml'], text)
+          ? await deployExample(cluster, text)
           : await apply(cluster, ...('kind' in first ? documents : [recordWith(first)]));
-      assert.deepEqual(warnings, []);
+      // A page may show a warning in the output of its own stack.
+      assert.deepEqual(
+        warnings.filter((warning) => !read(page).includes(`${warning.replace(/^shop-/, '-')}\n`)),
+        [],
+      );
     });
   }
 
 test('stacks that only read the same file or directory share no data, unlike a writer and a reader', async () => {
   const cluster = await startCluster();
   const mounting = (stack: string, ...volumes: string[]): Promise<string[]> =>
-    deploy(cluster, stack, [`/srv/${stack}/compose.yaml`], JSON.stringify({ services: { web: { image: 'web', volumes } } }));
+    deploy(cluster, stack, [`/srv/${stack}/compose.yaml`], [JSON.stringify({ services: { web: { image: 'web', volumes } } })]);
   for (const stack of ['blog', 'shop'])
     assert.deepEqual(await mounting(stack, '/etc/localtime:/etc/localtime:ro', '/srv/films:/films:ro'), []);
   assert.match(

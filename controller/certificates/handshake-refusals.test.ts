@@ -47,3 +47,13 @@ test('the refusals of 1,000 users become few records, and none is lost', async (
   await refusals.flush();
   assert.deepEqual([records.length, records.reduce((sum, { count = 0 }) => sum + count, 0)], [251, 1000]);
 });
+
+test("a user who varies its refused requests adds few records, and hides no other user's", async () => {
+  const records: Act[] = [];
+  const clock = { ...systemClock, monotonic: () => 0, after: () => ({ cancel: () => undefined }) };
+  const refusals = new Refusals({ audit: auditInto(records), log, clock });
+  for (let at = 0; at < 1000; at++) refusals.noteRequest({ actor: 'eve', subject: `stack/s${at}`, reason: `operation${at}` });
+  refusals.noteRequest({ actor: 'bob', subject: 'stack/shop', reason: 'stackStatus' });
+  await refusals.flush();
+  assert.deepEqual([records.length, records.at(-2)?.count, records.at(-1)?.actor], [22, 980, 'bob']);
+});

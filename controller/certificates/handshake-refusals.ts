@@ -20,6 +20,8 @@ const waitMs = 5000;
 const everyMs = 30 * 60_000;
 const maxBurst = 20;
 const maxKinds = 50;
+/** Of one actor, in `noteRequest`. */
+const maxKindsOfActor = 20;
 /** Of one actor, in `noteAtOnce`; then one every half hour. */
 const maxAtOnce = 5;
 /** Of all actors together, in `noteAtOnce`. */
@@ -48,6 +50,14 @@ export class Refusals {
   noteAtOnce(refused: Refused): void {
     if (this.#atOnce.fail(refused.actor) === 'limited' || this.#allAtOnce.fail('all') === 'limited') this.note(refused);
     else contain('refusals', undefined, () => this.#write([{ count: 1, ...refused }]))();
+  }
+
+  /** As `note`, for a user's request. The user chooses its subject and reason, so beyond a few kinds only the number is kept. */
+  noteRequest(request: Omit<Refused, 'action'>): void {
+    const refused = { ...request, action: 'request_refused' };
+    const own = [...this.#counted.values()].filter(({ actor }) => actor === refused.actor);
+    const hasRoom = this.#counted.has(keyOf(refused)) || (own.length < maxKindsOfActor && this.#counted.size < maxKinds);
+    this.note(hasRoom ? refused : { ...refused, subject: 'others', reason: 'others' });
   }
 
   note(refused: Refused): void {

@@ -65,7 +65,7 @@ function auditRefusal(
   failed: Omit<FailedOperation, 'rule'>,
 ): void {
   const subject = refusedSubject(person, { ...failed, rule: operationRules[name] }, owners.facts);
-  if (subject !== undefined) refusals.note({ actor: person.name, action: 'request_refused', subject, reason: name });
+  if (subject !== undefined) refusals.noteRequest({ actor: person.name, subject, reason: name });
 }
 
 /** Bounds the input of all open requests of a person, which stays in memory. */

@@ -94,7 +94,7 @@ async function identityFor(access: AgentAccess, { person, signal }: Asker, path:
   // The refusal of an operation is audited under its name.
   if (!isFiltered) {
     const subject = service ? `service/${service}` : call.stack === undefined ? 'cluster' : `stack/${call.stack}`;
-    refusals.note({ actor: person.name, action: 'request_refused', subject, reason: asked === 'debug' ? 'exec, cp or debug' : asked });
+    refusals.noteRequest({ actor: person.name, subject, reason: asked === 'debug' ? 'exec, cp or debug' : asked });
   }
   throw new PhotonError('api_denied', refusal, { next: seeRoles });
 }

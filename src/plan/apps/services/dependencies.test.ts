@@ -190,34 +190,33 @@ function withDatabase(): ModelCluster {
   return cluster;
 }
 
-const imagesOf = (cluster: ModelCluster, service: string) => cluster.assignments(service).map(({ run }) => run?.image);
+/** Requests a run of a job that depends on `db`. Returns a function that checks whether it has begun. */
+function requestMigration(cluster: ModelCluster): () => boolean {
+  cluster.put('service', { name: 'migrate', kind: 'job', ports: {}, protocol: 'tcp', after: ['db'], run: { image: 'web:2' } });
+  cluster.put('job-run', { service: 'migrate', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z' }, 'migrate', 'r');
+  return () => cluster.tables.jobRuns.get('migrate')?.get('r')?.record.revision !== undefined;
+}
 
 for (const order of ['start-first', 'stop-first'] as const)
-  test(`a job and a rollout wait for the revision that their dependency rolls out with ${order}, even before its status has it`, () => {
+  test(`a job waits for the revision that its dependency rolls out with ${order}, even before its status has it`, () => {
     const cluster = withDatabase();
-    const before = imagesOf(cluster, 'web');
     cluster.put('service', serviceOf('db', { run: { image: 'db:2' }, update: { order } }));
-    cluster.put('service', serviceOf('web', { after: ['db'], run: { image: 'web:2' } }));
-    cluster.put('service', { name: 'migrate', kind: 'job', ports: {}, protocol: 'tcp', after: ['db'], run: { image: 'web:2' } });
-    cluster.put('job-run', { service: 'migrate', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z' }, 'migrate', 'r');
-    const hasBegun = (): boolean => cluster.tables.jobRuns.get('migrate')?.get('r')?.record.revision !== undefined;
-    const first = cluster.plan().blocked.find(({ key }) => key.endsWith('/web'));
-    assert.equal(first?.message, 'waits for db: its new revision is not ready yet');
+    const hasBegun = requestMigration(cluster);
     cluster.settle();
-    assert.deepEqual([imagesOf(cluster, 'web'), hasBegun()], [before, false]);
+    assert.equal(hasBegun(), false);
     cluster.becomesReady = () => true;
     cluster.runAgents();
     cluster.settle();
-    assert.deepEqual([imagesOf(cluster, 'web'), hasBegun()], [['web:2'], true]);
+    assert.equal(hasBegun(), true);
   });
 
-test('a missing replica does not wait for the rollout of a dependency that still serves', () => {
+test('a service does not wait for the rollout of a dependency that still serves', () => {
   const cluster = withDatabase();
   cluster.put('service', serviceOf('db', { run: { image: 'db:2' } }));
   cluster.settle();
-  cluster.put('service', serviceOf('web', { after: ['db'], replicas: 2 }));
+  cluster.put('service', serviceOf('web', { after: ['db'], replicas: 2, run: { image: 'web:2' } }));
   cluster.settle();
-  assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.status('web')?.ready], ['progressing', 2]);
+  assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.status('web')?.rollout?.state], ['progressing', 'complete']);
 });
 
 for (const [state, update] of [
@@ -225,12 +224,12 @@ for (const [state, update] of [
   ['failed', { deadline_s: 30 }],
   ['rolled_back', { deadline_s: 30, auto_rollback: true }],
 ] as const)
-  test(`a dependency whose rollout is ${state} delays no other rollout`, () => {
+  test(`a dependency whose rollout is ${state} delays no job`, () => {
     const cluster = withDatabase();
     cluster.put('service', serviceOf('db', { run: { image: 'db:2' }, update }));
-    cluster.put('service', serviceOf('web', { after: ['db'], run: { image: 'web:2' } }));
+    const hasBegun = requestMigration(cluster);
     cluster.settle();
     cluster.pass(31);
     cluster.settle();
-    assert.deepEqual([cluster.status('db')?.rollout?.state, imagesOf(cluster, 'web')], [state, ['web:2']]);
+    assert.deepEqual([cluster.status('db')?.rollout?.state, hasBegun()], [state, true]);
   });

@@ -1,7 +1,7 @@
 // `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
-// A job, or a rollout, waits for the revision that a dependency is rolling out. Replacing a lost instance does not, and nothing waits for
-// a rollout that is paused or has failed.
+// A job waits for the revision that a dependency is rolling out, unless that rollout is paused or has failed. A service does not: the wait
+// would use up its own deadline, delay the replacement of a lost instance, and keep a port that the dependency needs.
 import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import type { JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { isUpgradeJobName } from '#model/databases/marker.ts';
@@ -16,11 +16,10 @@ import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 /** Returns the services that new instances wait for, and why; undefined if an instance may start. */
 export function dependencyWait(context: PlanContext, service: Service): Explained<'waiting_for_dependency'> | undefined {
   const { tables } = context.snapshot;
-  const awaitsRollouts = (): boolean => service.kind === 'job' || comingRevision(tables, service.name) !== undefined;
   const waits = dependenciesOf(service).flatMap((name) => {
     const target = name === service.run?.join?.service ? tables.services.get(name)?.record : undefined;
     if (target && target.stack !== service.stack) return [{ name, problem: `${name}: it belongs to another stack, so it can't be joined` }];
-    const revision = awaitsRollouts() ? comingRevision(tables, name) : undefined;
+    const revision = service.kind === 'job' ? comingRevision(tables, name) : undefined;
     const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started', revision);
     return problem === undefined ? [] : [{ name, problem }];
   });

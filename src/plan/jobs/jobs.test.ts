@@ -633,6 +633,7 @@ test('a cron job reports before its first run what would keep that from starting
     [{}, { refusal: 'it requires a login', advice: undefined }, /^waiting: login_needed/],
     [{ run: { image: 'report:1', secrets } }, found, /^waiting: secret_missing/],
     [{ run: { image: 'report:1', volumes: [{ source: '/etc', target: '/etc' }] } }, found, /^waiting: grant_missing/],
+    [{ after: ['nope'] }, found, /^waiting: waiting_for_dependency: .*no such service/],
     [{ placement: { roles: ['gpu'] } }, found, /^waiting: no_node: .*gpu/],
     [{ schedule: { cron: 'never' } }, found, /^failed: invalid_schedule/],
     [{ schedule: { ...everyMinute, paused: true } }, absent, /^done: its schedule is paused$/],

@@ -8,6 +8,7 @@ import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { deleteEnded, endInstance } from '#plan/apps/services/ending.ts';
 import { admitRequest } from '#plan/apps/services/grants.ts';
 import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
@@ -63,6 +64,7 @@ function checkNextRun(pass: JobPass, runs: readonly Entry<JobRun>[]): void {
   const hasRun = runs.some(({ record }) => record.revision === revision && record.tasks?.some(({ exit_code: code }) => code !== undefined));
   const wait =
     secretWait(context, service) ??
+    (active.length === 0 ? dependencyWait(context, service) : undefined) ??
     (image ? undefined : explain('image_pending', { image: service.run?.image ?? '' })) ??
     (report.imageDigest === undefined && !hasRun ? absentImageWait(context, service, revision) : undefined) ??
     // The next run gets the room of the current one, which reports its own obstacles.

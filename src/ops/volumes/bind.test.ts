@@ -100,6 +100,13 @@ test('a volume on a new machine in the place of the lost one is not advised as a
   for (const advice of await adviceIn(cluster)) assert.match(advice, /^(?![^]*volume bind)[^]*backup restore/);
 });
 
+test('a node with only a part of the named volumes has no copy to adopt', async () => {
+  const cluster = restored();
+  const record = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+  cluster.put('volume', { ...record, sources: [...record.sources, 'uploads'] }, 'db', '0');
+  await assert.rejects(bind(reportMissing(cluster), 'n1'), /reports no copy/);
+});
+
 test('a copy with another identity on the recorded node is adopted in the same way', async () => {
   const cluster = reportMissing(restored({ volumes: [] }));
   await assert.rejects(bind(cluster, 'n0'), /reports no copy/);

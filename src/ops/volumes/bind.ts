@@ -97,7 +97,7 @@ function recordsToAdopt(tables: ClusterTables, slot: SlotId, { machineIsOff, nod
   const isTaken = (record: Volume): boolean => !!target && record.node_id !== node && conflictsOn(facts, record, target);
   if (!target || adoptableOn(facts, own, target).length === 0 || group.records.some(({ record }) => isTaken(record)))
     throw refusal(
-      `node ${node} reports no copy of its named volumes that is unmarked and of no other replica`,
+      `node ${node} reports no copy of all its named volumes that is unmarked and of no other replica`,
       'See the copies: photoncloud-ctl volume list',
     );
   if (why === 'silent' && !machineIsOff)

@@ -49,7 +49,9 @@ export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volu
 /** Returns the volumes of a slot of which a node reports a copy that no record names. On its own node, those with another identity. */
 export function adoptableOn(facts: DataFacts, record: Volume, node: Node): string[] {
   const found = record.sources.filter((source) => node.volumes?.includes(source) && !node.marked_volumes?.includes(source));
-  if (node.node_id !== record.node_id) return found.length === 0 || conflictsOn(facts, record, node) ? [] : found;
+  // The slot leaves all its data behind, so a part of its named volumes is no copy.
+  const isWhole = record.sources.every((source) => source.startsWith('/') || found.includes(source));
+  if (node.node_id !== record.node_id) return isWhole && !conflictsOn(facts, record, node) ? found : [];
   const missing = missingOf(facts, record);
   return missing.every((source) => found.includes(source)) ? missing : [];
 }

@@ -5,7 +5,7 @@ import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, keyIdsOf, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
-import { adviceAfterLoss } from '#plan/explain/after-loss.ts';
+import { adviceAfterLoss } from '#plan/explain/why/after-loss.ts';
 import type { DataFacts } from '#plan/volumes/adoption.ts';
 import {
   certificateProblems,

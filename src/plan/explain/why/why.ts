@@ -2,7 +2,7 @@
 // come from the plan of the same snapshot, statuses, reasons that agents reported, and recent events.
 // Guarantees: pure; decides nothing; every obstacle has advice for the operator.
 // The caller must: pass the plan of the same snapshot.
-import { adviceAfterLoss } from '#plan/explain/after-loss.ts';
+import { adviceAfterLoss } from './after-loss.ts';
 import { dataFactsOf } from '#plan/volumes/adoption.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Event } from '#model/core/generated.ts';

@@ -112,7 +112,8 @@ test('apply refuses a missing secret of a route, and list shows the service of t
       ports: { http: 80 },
       routes: [{ host: 'shop.org', ...route }],
     };
-    await expect(apply(context, [web]), 2, /needs secret\/token, which does not exist.*secret create token$/s);
+    const flag = 'basic_auth' in route ? ' --basic-auth USER' : '';
+    await expect(apply(context, [web]), 2, new RegExp(`needs secret/token, which does not exist.*secret create token${flag}$`, 's'));
     assert.equal(await stored(context, 'web'), null);
     await set(context, 'one');
     await expect(apply(context, [web]), 0, /created/);

@@ -131,6 +131,24 @@ test('an operator loads one database by hand, as the guide says', async () => {
   assert.equal(await on.inside('gis', asPostgres('\\c good\nTABLE rows')), '7\n');
 });
 
+test('an import into PostgreSQL changes nothing if it fails, and replaces tables with --clean, as the guide says', async () => {
+  const [exec, to] = ['photoncloud-ctl exec -T gis', '-U postgres -d good'];
+  const load = {
+    plain: `${exec} psql ${to} -v ON_ERROR_STOP=1 --single-transaction`,
+    custom: `${exec} pg_restore ${to} --no-owner --single-transaction`,
+  };
+  const inGood = (sql: string): Promise<string> => on.inside('gis', asPostgres(`\\c good\n${sql}`));
+  await inGood('CREATE TABLE earlier AS SELECT 1');
+  for (const format of Object.keys(load)) await cluster.first.must(`${exec} pg_dump ${to} --format=${format} >/tmp/${format}`);
+  await inGood('DROP TABLE earlier; INSERT INTO rows VALUES (8)');
+  for (const [format, command] of Object.entries(load)) {
+    await assert.rejects(cluster.first.must(`${command} </tmp/${format}`), /"rows" already exists/);
+    assert.equal(await inGood("SELECT to_regclass('earlier') IS NULL; TABLE rows"), 't\n7\n8\n');
+  }
+  await cluster.first.must(`${load.custom} --clean --if-exists </tmp/custom`);
+  assert.equal(await inGood('TABLE earlier; TABLE rows'), '1\n7\n');
+});
+
 test('after a good dump, a failed one fails the backup instead of copying changing files', async () => {
   await on.inside('gis', asPostgres('CREATE DATABASE closed ALLOW_CONNECTIONS false'));
   assert.match(await on.fails(['backup', 'run', 'gis']), /allows no connections: closed/);
@@ -197,6 +215,16 @@ for (const [name, root] of Object.entries(roots))
     );
     assert.equal(found, '00FF');
   });
+
+test('MariaDB imports a dump over its tables, and root changes a password, as the guides say', async () => {
+  const client = (program: string): string => `photoncloud-ctl exec -T maria sh -c '${program} -u app -p"$MYSQL_PASSWORD" shop'`;
+  await cluster.first.must(`${client('mariadb-dump')} >/tmp/maria.sql`);
+  await on.inside('maria', mariadb('DELETE FROM orders'));
+  await cluster.first.must(`${client('mariadb')} </tmp/maria.sql`);
+  await on.inside('maria', `mariadb -u root -p"$(cat ${file})" -e "ALTER USER app IDENTIFIED BY 'new'"`);
+  assert.equal(await on.inside('maria', mariadb('SELECT hex(bytes) FROM orders').replace('-pown', '-pnew')), '00FF\n');
+  await assert.rejects(on.inside('maria', mariadb('SELECT 1')), /Access denied/);
+});
 
 test('MariaDB under another name gets a dump that keeps an invariant and each acknowledged write under load', async () => {
   await cluster.first.must(`docker tag ${databaseImages.mariadb} localhost/example/ledger:1`);

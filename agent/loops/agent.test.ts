@@ -31,6 +31,19 @@ test('an assignment becomes a ready instance with network, certificate, sidecar 
     assert.equal((await bed.liveness())?.machine_id, 'machine');
   }));
 
+test('a node reports a volume that it is about to create, but no missing one of which a copy is expected', () =>
+  withBed(async (bed) => {
+    await bed.cluster('node-1');
+    const runWith = (source: string): Run => ({ image: 'example/app:1', volumes: [{ source, target: '/data' }] });
+    await bed.assign('db-0', { service: 'db', run: runWith('lost'), copies: { lost: 'first' } });
+    await bed.assign('web-0', { run: runWith('new') });
+    bed.findCopy = async () => undefined;
+    bed.run();
+    await bed.untilState('web-0', 'ready');
+    assert.equal((await bed.instance('db-0', 'db'))?.reason_code, 'copy_missing');
+    assert.deepEqual((await bed.node()).volumes, ['new']);
+  }));
+
 test('an app gets its environment', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');

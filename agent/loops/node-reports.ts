@@ -159,6 +159,9 @@ export class NodeReports implements Part {
       ...namedVolumesOf(assignment),
       ...((unit.known && unit.value?.imageVolumes) || []),
     ]);
+    // The agent never creates a volume of which a copy is expected. Its name would offer a missing copy for `volume bind`.
+    const expected = work.flatMap(({ assignment }) => Object.keys(assignment.copies ?? {}));
+    const coming = assigned.filter((name) => !expected.includes(name));
     // A service must not wait for such a copy, nor be advised to start on it.
     const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
     const [last, basis] = [this.#volumes, [epoch, [...new Set(assigned)].sort(), stale]];
@@ -168,7 +171,7 @@ export class NodeReports implements Part {
       const late = clock.after(volumesPatienceMs, keepLast);
       const names = store
         .list(new Set())
-        .then((own) => reportableVolumes([...own.map(({ name }) => name), ...assigned].filter((name) => !stale.includes(name))));
+        .then((own) => reportableVolumes([...own.map(({ name }) => name), ...coming].filter((name) => !stale.includes(name))));
       void names.then((volumes) => resolve(volumes ? { volumes, ...current } : {}), keepLast).finally(() => late.cancel());
     });
     this.#volumes = { listed, basis, atMs: clock.monotonic() };

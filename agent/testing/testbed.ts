@@ -84,6 +84,8 @@ export class Bed {
   uid = 1000;
   /** Port of the API of agents that start later. */
   apiPort: number | undefined;
+  /** What agents that start later find on the disk. Without it, no copy is missing. */
+  findCopy: LoopInterfaces['findCopy'];
   /** Machine id of agents that start later. */
   machineId = 'machine';
   /** The disk with Docker's images. */
@@ -176,6 +178,7 @@ export class Bed {
           platform: () => Promise.resolve({}),
         },
         ...(this.apiPort !== undefined && { apiPort: this.apiPort }),
+        ...(this.findCopy && { findCopy: this.findCopy }),
         uid: this.uid,
         version: 'test',
         policy: {

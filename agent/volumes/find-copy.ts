@@ -1,7 +1,7 @@
 // Reads the identity of a copy from the disk (ADR 28).
 // Guarantees: writes nothing into a volume, and nothing at all for a path of the machine. No identity changes with a boot.
 import { randomBytes } from 'node:crypto';
-import { mkdir, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { mkdir, opendir, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { FindCopy } from '#agent/core/interfaces.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -78,6 +78,16 @@ async function hasMatch(path: string, search: readonly string[]): Promise<boolea
   const found = await runTool('find', ['-H', path, ...search]).catch(() => undefined);
   if (found?.out) return true;
   return found?.status === 0 ? false : undefined;
+}
+
+/** Checks whether a directory is empty. Returns false if it can't be read. */
+export async function isEmptyDirectory(path: string): Promise<boolean> {
+  try {
+    for await (const { name } of await opendir(path)) if (name !== 'lost+found') return false;
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Returns the path of the identity, beside a named volume's directory: no container sees it, and it is deleted and copied with that. */

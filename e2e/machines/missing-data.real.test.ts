@@ -104,6 +104,7 @@ test('a database whose volume was emptied waits until a restore', async () => {
   await waitFor('the record of the database', async () => /"db": ?"[0-9a-f]{16}\.db"/.test(await ctl('get volume -o json')));
   await behindTheAgent('kill', ['db'], 'find "$(docker volume inspect --format {{.Mountpoint}} db)" -mindepth 1 -delete');
   const follow = await critical('service/db', 'copy_missing');
+  await assert.rejects(ctl(`volume bind db/0 ${second.name}`), /db is missing or empty on node node-2/);
   await follow('backup restore');
   assert.equal(await tablesOf(second, 'db'), 'saved');
 });
@@ -161,6 +162,7 @@ test('a wiped machine that replaces its node starts nothing until a restore or s
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`, '--replace'));
   const [db, rescued] = [await critical('service/db', 'copy_missing'), await critical('service/rescued', 'copy_missing')];
   assert.doesNotMatch(await second.must('docker volume ls --quiet'), /^(db|rescued)$/m);
+  await assert.rejects(ctl(`volume bind db/0 ${second.name}`), /node node-2 reports no copy/);
   await rescued('volume start-empty');
   await db('backup restore');
   assert.deepEqual([await tablesOf(second, 'db'), await tablesOf(second, 'rescued')], ['saved unsaved', '']);

@@ -1,9 +1,8 @@
 // Finds the data of other programs on this machine, and the containers that write to it.
 // Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
-import { opendir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type Docker from 'dockerode';
-import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
+import { hasDatabaseFiles, isEmptyDirectory } from '#agent/volumes/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -234,14 +233,4 @@ async function findWriters(places: readonly DataPlace[], mounts: readonly Foreig
     const same = written.filter((one) => one.source === source || (inode !== undefined && inodes?.get(one.path) === inode));
     return [...new Set(same.map(({ use }) => use.container))].sort();
   };
-}
-
-/** Returns false if it can't be read. */
-async function isEmptyDirectory(path: string): Promise<boolean> {
-  try {
-    for await (const { name } of await opendir(path)) if (name !== 'lost+found') return false;
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -57,6 +57,17 @@ test('an agent reports its own volumes and those that instances use, and no othe
   ]);
 });
 
+test('a volume is reported as empty until it has a file', async (t) => {
+  const { clock, engine } = await node();
+  const path = await mkdtemp(join(tmpdir(), 'photoncloud-volume-'));
+  t.after(() => rm(path, { recursive: true }));
+  const named = { ...engine.volumes, list: async () => [{ name: 'data', isOwn: true, path }] };
+  const volumes = new NodeVolumes({ clock, named, sizes: new DirectorySizes(clock, async () => 4096), report: async () => undefined });
+  assert.equal((await volumes.list())[0]?.is_empty, true);
+  await writeFile(join(path, 'row'), '');
+  assert.equal((await volumes.list())[0]?.is_empty, undefined);
+});
+
 test('a scratch volume is listed only after its order has ended', async () => {
   const { volumes } = await node();
   const mark = { source: `photoncloud-scratch-${'a'.repeat(16)}.slot-0`, state: 'incoming', order: 'verify' };

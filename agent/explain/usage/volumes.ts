@@ -9,6 +9,7 @@ import type { VolumeReport } from '#api/protocol.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import type { Clock, EngineVolume, VolumeStore } from '#platform/ports.ts';
 import { isInTransit, type OrderTools } from '#agent/volumes/orders/handler.ts';
+import { isEmptyDirectory } from '#agent/volumes/find-copy.ts';
 import { checkMounted } from '#agent/grants/host-paths.ts';
 import type { DirectorySizes } from './directory-sizes.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -67,11 +68,21 @@ export class NodeVolumes implements Part {
     const found: EngineVolume[] = [...present, ...missing].filter(({ name }) => !isTemporary(name)).slice(0, mostVolumes);
     const paths = found.flatMap(({ path }) => path ?? []);
     const known = await sizes.read(paths, patienceMs);
+    // A size does not show this: it may be old, and a directory takes space itself.
+    const empty = new Set<string>();
+    for (const { isOwn, name, path } of found) if (isOwn && path && (await isEmptyDirectory(path))) empty.add(name);
     return found.map(({ isOwn, name, path = '', pool }) => {
       const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
       const size = bytes !== undefined && { size_bytes: bytes, measured_at: timestamp(clock.now() + atMs - clock.monotonic()) };
       const mark = marks?.get(name)?.is_diverged ? 'diverged' : marks?.get(name)?.state;
-      return { source: name, is_own: isOwn, ...(mark && { mark }), ...(pool && { pool }), ...size };
+      return {
+        source: name,
+        is_own: isOwn,
+        ...(empty.has(name) && { is_empty: true }),
+        ...(mark && { mark }),
+        ...(pool && { pool }),
+        ...size,
+      };
     });
   }
 

@@ -12,7 +12,7 @@ import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { withConfirmation } from '#cli/output/host-access.ts';
-import { printResult, printText } from '#cli/output/result.ts';
+import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
@@ -34,7 +34,9 @@ export function addVolumeCommands(program: Command): void {
     .command('bind <slot> <node>')
     .option('--machine-is-off', 'state that the machine on which the cluster expects the data is off')
     .run(async (context, slot, node, { machineIsOff }) => {
-      printText(context, await context.ops.bindVolume({ slot, node, machineIsOff }), () => `volume/${slot} bound to ${node}\n`);
+      const bound = await context.ops.bindVolume({ slot, node, machineIsOff });
+      printText(context, bound, () => `volume/${slot} bound to ${node}\n`);
+      printWarnings(context, bound);
     });
   volume.command('release <slots...>').run(async (context, slots) => {
     const released = await context.ops.releaseVolumes({ slots });

@@ -122,17 +122,18 @@ function Run({ command, label, names, remedy: { input, note, operation } }: Omit
           stack={stack}
           changes={[{ subject: names[0] ?? 'cluster', action: operation.startsWith('delete') ? 'delete' : 'update', notes: [note] }]}
           command={command}
-          onDone={(result) => setDone({ note: unfinishedOf(result) })}
+          onDone={(result) => setDone({ note: caveatOf(result) })}
         />
       </div>
     </div>
   );
 }
 
-/** An operation that waits reports in its result that it has not finished. */
-function unfinishedOf(result: unknown): string | undefined {
-  const { outcome = 'done', pending } = (result ?? {}) as Partial<ResultOf<'restoreRevision'>>;
-  return outcome === 'done' ? undefined : `It has not finished (${wordsOf(outcome).toLowerCase()}). ${pending?.about ?? ''}`;
+/** An operation that waits reports in its result that it has not finished. Others may have warnings. */
+function caveatOf(result: unknown): string | undefined {
+  const { outcome = 'done', pending, warnings } = (result ?? {}) as Partial<ResultOf<'restoreRevision'> & ResultOf<'bindVolume'>>;
+  if (outcome === 'done') return warnings?.join('; ') || undefined;
+  return `It has not finished (${wordsOf(outcome).toLowerCase()}). ${pending?.about ?? ''}`;
 }
 
 function Done({ note }: { note?: string | undefined }) {

@@ -5,6 +5,8 @@ import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { explain } from '#plan/explain/why/why.ts';
@@ -50,8 +52,11 @@ function reportMissing(cluster: RestoringCluster, services = ['db', 'cron']): Re
   return cluster;
 }
 
-async function contextOf(cluster: RestoringCluster) {
-  const context = { ...opContext(), clusterId };
+const full: NodeVolume = { source: 'data', is_own: true };
+
+/** `volumes`: what the agents of n0 and n1 find on their disks. */
+async function contextOf(cluster: RestoringCluster, volumes = [full]) {
+  const context = { ...opContext(), clusterId, openAgents: new MemoryAgents({ n0: { volumes }, n1: { volumes } }).openAgents };
   const lease = await context.store.leaseGrant(3600);
   for (const [key, { value }] of cluster.store)
     await context.store.transact([], [{ type: 'put', key, value, ...(key.includes('/liveness/') && { lease }) }]);
@@ -92,12 +97,32 @@ test('the copy on another node is named before a restore, and only a bind starts
   }
 });
 
-test('a volume on a new machine in the place of the lost one is not advised as a newer copy', async () => {
-  const cluster = reportMissing(restored({ volumes: [] }));
-  const meta = cluster.tables.meta?.record ?? assert.fail();
-  cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed: true, node_id: 'n0' } });
+test('a copy that the record of its node names is refused if the agent finds it missing or empty', async () => {
+  const cluster = reportMissing(restored());
   change(cluster, 'n0', { volumes: ['data'] });
-  for (const advice of await adviceIn(cluster)) assert.match(advice, /^(?![^]*volume bind)[^]*backup restore/);
+  for (const volumes of [[], [{ ...full, is_empty: true }]])
+    for (const node of ['n0', 'n1'])
+      await assert.rejects(bindVolume(await contextOf(cluster, volumes), { slot: 'db/0', node }), /data is missing or empty on node/);
+});
+
+test('one empty volume among several causes a warning, and a refusal if it had a database', async () => {
+  const cluster = reportMissing(restored({ volumes: ['data', 'spool'] }));
+  const record = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+  const bindWith = async (spool: string) => {
+    cluster.put('volume', { ...record, sources: ['data', 'spool'], copies: { data: 'first', spool } }, 'db', '0');
+    return bindVolume(await contextOf(cluster, [full, { ...full, source: 'spool', is_empty: true }]), { slot: 'db/0', node: 'n1' });
+  };
+  assert.match((await bindWith('second')).warnings.join('\n'), /^node n1 reports no data in spool,.*$/);
+  await assert.rejects(bindWith('second.db'), /spool is missing or empty/);
+});
+
+test('the first bind of a slot warns of a node without data, and of one that cannot be asked', async () => {
+  const warningsOf = async (context: Parameters<typeof bindVolume>[0]) =>
+    (await bindVolume(context, { slot: 'db/1', node: 'n1' })).warnings.join();
+  assert.equal(await warningsOf(await contextOf(restored())), '');
+  assert.match(await warningsOf(await contextOf(restored(), [])), /reports no data in data/);
+  const silent = { ...(await contextOf(restored())), openAgents: new MemoryAgents().openAgents };
+  assert.match(await warningsOf(silent), /^could not check that node n1 has data in data: /);
 });
 
 test('a node with only a part of the named volumes has no copy to adopt', async () => {

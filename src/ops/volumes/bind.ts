@@ -1,14 +1,15 @@
 // Records which node has the data of a slot, if no record says so, or if the record names a copy that can't be used.
 // Guarantees: changes no file. No slot leaves a copy on which it can start, or a silent node that the operator has not declared off.
+// The node's agent is asked: a volume that is missing or empty there is refused, or named in a warning.
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited, commitWrite } from '#ops/store/audited-commit.ts';
-import type { OpContext } from '#ops/core/context.ts';
-import { volumesWithData } from '#plan/volumes/unrecorded.ts';
+import { type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { namedVolumesOf, volumesWithData } from '#plan/volumes/unrecorded.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import { idOf, parseWholeIds } from '#ops/store/kinds.ts';
 import { readOne } from '#ops/store/read.ts';
@@ -19,9 +20,11 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { groupOfSlot } from '#plan/moves/group.ts';
 import { adoptableOn, conflictsOn, dataFactsOf, mayAdopt, missingOf, whyUnusable } from '#plan/volumes/adoption.ts';
 import { withNewCopies } from '#plan/volumes/copies.ts';
+import { isCopyOfDatabase } from '#plan/volumes/copy-ids.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import { activeMoveOf } from '#plan/volumes/move-record.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
+import { answerMs } from './read.ts';
 
 interface Binding {
   slot: string;
@@ -30,12 +33,15 @@ interface Binding {
   machineIsOff?: boolean | undefined;
 }
 
+/** `warnings`: the volumes that have no data on the node, or that could not be checked. */
+export type Bound = Changed & { warnings: string[] };
+
 /**
  * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it has no volume, or is bound and can't adopt a
  * copy there.
  * @role operator for stacks, changes
  */
-export async function bindVolume(context: OpContext, input: Binding): Promise<Changed> {
+export async function bindVolume(context: AgentsContext, input: Binding): Promise<Bound> {
   const [id, node] = [input.slot, idOf('node', input.node)];
   const [service = '', slot = ''] = parseWholeIds('volume', id);
   const [{ record }, found] = await Promise.all([readValid(context, 'service', [service]), readValid(context, 'node', [node])]);
@@ -46,16 +52,40 @@ export async function bindVolume(context: OpContext, input: Binding): Promise<Ch
   const ofImage = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
   const sources = [...new Set([...named, ...ofImage])].slice(0, mostSources);
   if (await readOne(context, 'volume', [service, slot])) return adopt(context, { service, slot: subject.slot }, { ...input, node });
+  const own = sources.filter((source) => ofImage.includes(source) || namedVolumesOf(subject).includes(source));
+  const { warnings } = await checkData(context, node, own);
   const volume = validated('volume', { service, slot, node_id: node, sources, created_at: timestamp(context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'volume', service, slot), expect: 0, value: encodeRecord(volume) };
   const revision = await commitWrite(context, write);
-  return { kind: 'volume', id, changed: true, mod_revision: revision };
+  return { kind: 'volume', id, changed: true, mod_revision: revision, warnings };
+}
+
+/** Returns those of these volumes that are missing or empty on a node. Its record has only names, and may be a minute old. */
+async function checkData(context: AgentsContext, node: string, names: string[]): Promise<{ empty: string[]; warnings: string[] }> {
+  if (names.length === 0) return { empty: [], warnings: [] };
+  try {
+    const found = await withAgents(context, (agents) => withTimeLimit(context, answerMs, (signal) => agents.volumes(node, signal)));
+    const empty = names.filter((name) => !found.some((one) => one.source === name && !one.is_empty));
+    return { empty, warnings: empty.map((name) => `node ${node} reports no data in ${name}, so the app may start with an empty volume`) };
+  } catch (thrown) {
+    if (context.signal.aborted) throw thrown;
+    // An agent may serve no API, and its data must remain usable.
+    return { empty: [], warnings: [`could not check that node ${node} has data in ${names.join(', ')}: ${asPhotonError(thrown).message}`] };
+  }
 }
 
 /** Binds a slot, and all that share its data, to the copy on a node. The next app that starts there reports its identity. */
-async function adopt(context: OpContext, slot: SlotId, binding: Binding): Promise<Changed> {
+async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Promise<Bound> {
   const { tables } = (await readSnapshot(context)).snapshot;
-  const changes = recordsToAdopt(tables, slot, binding).map(({ key, modRevision, record }) => {
+  const { adopted, records } = recordsToAdopt(tables, slot, binding);
+  const { empty, warnings } = await checkData(context, binding.node, adopted);
+  // An app may leave one of several volumes empty, but not that of its database.
+  if (empty.length === adopted.length || records.some(({ record }) => empty.some((name) => isCopyOfDatabase(record, name))))
+    throw refusalOf(binding.slot)(
+      `${empty.join(', ')} is missing or empty on node ${binding.node}`,
+      `See how to restore a backup, or to start empty: photoncloud-ctl why ${slot.service}`,
+    );
+  const changes = records.map(({ key, modRevision, record }) => {
     const { disks: _disks, ...rest } = withNewCopies(record, Object.keys(record.copies ?? {}));
     const disks = desiredDisks(tables, record);
     const next =
@@ -66,13 +96,20 @@ async function adopt(context: OpContext, slot: SlotId, binding: Binding): Promis
   });
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
   const revision = await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
-  return { kind: 'volume', id: binding.slot, changed: true, mod_revision: revision };
+  return { kind: 'volume', id: binding.slot, changed: true, mod_revision: revision, warnings };
 }
 
-/** Returns the records that change together. Throws `invalid_argument` unless they may. */
-function recordsToAdopt(tables: ClusterTables, slot: SlotId, { machineIsOff, node, slot: id }: Binding): readonly Entry<Volume>[] {
-  const refusal = (why: string, next: string): PhotonError =>
-    new PhotonError('invalid_argument', `could not bind ${id}: ${why}; nothing was written`, { next });
+function refusalOf(id: string): (why: string, next: string) => PhotonError {
+  return (why, next) => new PhotonError('invalid_argument', `could not bind ${id}: ${why}; nothing was written`, { next });
+}
+
+/** Returns the records that change together, and the volumes that the slot adopts. Throws `invalid_argument` unless they may. */
+function recordsToAdopt(
+  tables: ClusterTables,
+  slot: SlotId,
+  { machineIsOff, node, slot: id }: Binding,
+): { adopted: string[]; records: readonly Entry<Volume>[] } {
+  const refusal = refusalOf(id);
   const own = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
   const group = own && groupOfSlot(tables, slot, own.node_id);
   if (!own || !group) throw refusal('its record is invalid', `Correct it: photoncloud-ctl edit volume ${id}`);
@@ -95,7 +132,8 @@ function recordsToAdopt(tables: ClusterTables, slot: SlotId, { machineIsOff, nod
     );
   const target = facts.liveNodes.find((one) => one.node_id === node);
   const isTaken = (record: Volume): boolean => !!target && record.node_id !== node && conflictsOn(facts, record, target);
-  if (!target || adoptableOn(facts, own, target).length === 0 || group.records.some(({ record }) => isTaken(record)))
+  const adopted = target ? adoptableOn(facts, own, target) : [];
+  if (adopted.length === 0 || group.records.some(({ record }) => isTaken(record)))
     throw refusal(
       `node ${node} reports no copy of all its named volumes that is unmarked and of no other replica`,
       'See the copies: photoncloud-ctl volume list',
@@ -105,5 +143,5 @@ function recordsToAdopt(tables: ClusterTables, slot: SlotId, { machineIsOff, nod
       `node ${own.node_id}, which its record names, does not report, and its instance may still run`,
       `Make sure that the machine is off, and confirm that: photoncloud-ctl volume bind ${id} ${node} --machine-is-off`,
     );
-  return group.records;
+  return { adopted, records: group.records };
 }

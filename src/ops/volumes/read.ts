@@ -20,7 +20,7 @@ export interface Volumes {
 }
 
 /** An agent needs three seconds if it measures a size. */
-const answerMs = 8000;
+export const answerMs = 8000;
 
 /** Returns the volumes of all nodes, sorted by name and node. Throws `api_denied`. @role viewer for stacks */
 export function listVolumes(context: AgentsContext): AsyncGenerator<VolumeEvent, VolumeRow[]> {

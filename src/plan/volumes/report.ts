@@ -8,6 +8,8 @@ export interface NodeVolume {
   source: string;
   /** Whether the agent has created it, and so may delete it. */
   is_own: boolean;
+  /** Set if the agent has created it, and its directory is empty. */
+  is_empty?: boolean;
   /** Absent on the engine's own disk. */
   pool?: string;
   /** Space on the disk; absent if it is not measured yet, or can't be. */
@@ -21,6 +23,7 @@ const longestSource = 1024;
 
 /** Validates a volume in an agent's response, which may contain anything; undefined if it is invalid. */
 export function parseNodeVolume({
+  is_empty,
   is_own,
   mark,
   measured_at,
@@ -34,6 +37,7 @@ export function parseNodeVolume({
   return {
     source,
     is_own: is_own === true,
+    ...(is_empty === true && { is_empty }),
     ...(state && { mark: state }),
     ...(typeof pool === 'string' && /^[a-z0-9-]{1,63}$/.test(pool) && { pool }),
     ...(isSize && { size_bytes }),

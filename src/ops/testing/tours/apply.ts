@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
@@ -33,7 +34,8 @@ export const tour: Tour = async (ops, context) => {
   const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data', per_slot: true }] };
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 1 }, run });
   await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1' });
-  await ops.bindVolume(context, { slot: 'db/1', node: 'n1' });
+  const asking = { ...context, openAgents: new MemoryAgents().openAgents };
+  await ops.bindVolume(asking, { slot: 'db/1', node: 'n1' });
   assert.match((await context.store.get(keyOf('demo', 'volume', 'db', '1'))).kv?.value ?? '', /"data.slot-1"/);
-  await assert.rejects(ops.bindVolume(context, { slot: 'db/1', node: 'n1' }), /could not bind db\/1/);
+  await assert.rejects(ops.bindVolume(asking, { slot: 'db/1', node: 'n1' }), /could not bind db\/1/);
 };

@@ -31,13 +31,12 @@ export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string)
   const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
   const advice = isLost ? `no running node has its image; build it again: ${rebuildCommand(stack)}` : usual;
   // Without a restore, the records know each move, so another copy is one that an operator has released.
-  const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name, meta.restore.node_id) : [];
+  const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
   if (copies.length === 0) return advice;
   return `first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
 }
 
-/** `lostId`: the node of the lost first machine. A new machine in its place has no data, even if it reports a volume of that name. */
-function describeCopies(facts: DataFacts, name: string, lostId: string | undefined): string[] {
+function describeCopies(facts: DataFacts, name: string): string[] {
   const texts = facts.volumes.flatMap((record) => {
     const why = record.service === name ? whyUnusable(facts, record) : undefined;
     if (!why) return [];
@@ -45,7 +44,7 @@ function describeCopies(facts: DataFacts, name: string, lostId: string | undefin
     return facts.liveNodes.flatMap((node) => {
       const [volumes, id] = [adoptableOn(facts, record, node), node.node_id];
       const command = `photoncloud-ctl volume bind ${name}/${record.slot} ${id}${flag}`;
-      return volumes.length === 0 || (id === lostId && id === record.node_id)
+      return volumes.length === 0
         ? []
         : `node ${id} reports ${volumes.join(', ')}. If the app last ran on that copy${condition}: ${command}`;
     });

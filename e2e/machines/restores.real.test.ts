@@ -6,11 +6,14 @@ import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Backup, Node } from '#model/core/generated.ts';
+import { topics } from '#cli/help/topics.ts';
+import { installPorts } from '#model/install/installation.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { clusterBackupOfNow } from './backups.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
-import { busyboxImage } from './images.ts';
+import { addDatabaseImages, busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
+import { postgresImage, postgresOf } from './moving.ts';
 
 let cluster: InstalledCluster;
 let first: Machine;
@@ -78,6 +81,41 @@ test('a restore to a time, to a new volume and in place keeps what it replaces; 
   await ctl('backup restore --yes notes');
   assert.equal(await inside(second, 'notes', 'cat /data/row'), 'two\n');
   assert.equal(await rowsIn(second, 'notes.outdated-*'), 'unsaved\n');
+});
+
+test('with only a login to the API, the steps of explain get a file and a row back, and keep the newer ones', async () => {
+  const user = 'laptop';
+  await first.must(`useradd --create-home ${user}; photoncloud-ctl cert root >/home/${user}/ca.crt; chmod 644 /home/${user}/ca.crt`);
+  const login = `cd; photoncloud-ctl login ${first.ip}:${installPorts.controller} --ca-file ca.crt --token-file -`;
+  await first.must(login, { user, input: await ctl('token create --role operator') });
+  const remote = (line: string): Promise<string> => first.must(`cd; photoncloud-ctl --timeout 5m ${line}`, { user });
+  const follow = async (name: string, image: string): Promise<void> => {
+    const { compose = '', examples = {} } = topics[name] ?? assert.fail(name);
+    await first.write(`/home/${user}/compose.yaml`, compose.replace(/image: .*/, `image: ${image}`), 0o644);
+    for (const line of Object.values(examples)) await remote(line.replace(/^volume delete/, '$& --yes'));
+  };
+  const psql = (query: string): Promise<string> => remote(`exec -T shop-db psql -U shop -Atc ${quote(query)}`);
+  await addDatabaseImages([second], ['postgres']);
+  const server = postgresOf('shop-db');
+  const run = { ...(server['run'] as Manifest), env: { POSTGRES_USER: 'shop', POSTGRES_PASSWORD: 'secret' } };
+  await ctl(`node cordon ${first.name}`);
+  await cluster.admin.apply([withData('shop-web'), { ...server, run, backup: {}, drain_s: 1 }], '--wait');
+  await ctl(`node uncordon ${first.name}`);
+  await inside(second, 'shop-web', 'echo saved >/data/logo.png');
+  await psql('CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (7)');
+  for (const service of ['shop-web', 'shop-db']) await ctl(`backup run ${service}`);
+  await inside(second, 'shop-web', 'rm /data/logo.png; echo newer >/data/new.png');
+  await psql('DELETE FROM orders; INSERT INTO orders VALUES (8)');
+
+  await follow('restore-files', busyboxImage);
+  assert.equal(await inside(second, 'shop-web', 'cat /data/*.png'), 'saved\nnewer\n');
+  await follow('restore-rows', postgresImage);
+  assert.equal(await psql('SELECT id FROM orders ORDER BY id'), '7\n8\n');
+  assert.doesNotMatch(await second.must('docker volume ls --quiet'), /^(old|rescue.*)$/m);
+  for (const service of ['shop-web', 'shop-db']) {
+    await ctl(`delete service ${service} --wait`);
+    await ctl(`volume delete ${service} --yes`);
+  }
 });
 
 test('the previous revision returns with its data, and not if the restore fails', async () => {

@@ -5,14 +5,14 @@ import type { ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { loginPaths, operationPath } from '#api/people-protocol.ts';
+import { loginPaths, mediaTypes, operationPath } from '#api/people-protocol.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { ApiClient } from './client.ts';
-import { Connection } from './connection.ts';
+import { Connection, NoAnswer } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
 
 /** Starts the controller. `resets` gets the path of each request that it does not respond. */
@@ -67,4 +67,18 @@ test('a login by device reuses no connection, because its requests are not safe 
   const connection = await connect(t, (path, response) => response.end(JSON.stringify(answers[path])), resets);
   const token = await logInByDevice(connection, { ...testContext(), env: {}, stdin: () => assert.fail() });
   assert.deepEqual([token, resets], ['session', []]);
+});
+
+test('the advice to log in again has the address of the login', async (t) => {
+  const refusal = JSON.stringify({ code: 'api_denied', detail: 'expired', advice: 'Log in: photoncloud-ctl login URL. Or not' });
+  const connection = await connect(t, (_, response) => response.writeHead(401, { 'content-type': mediaTypes.error }).end(refusal));
+  const [server = assert.fail()] = connection.servers;
+  await assert.rejects(connection.json(server, { path: '/', signal: t.signal }), {
+    next: `Log in: photoncloud-ctl login ${server.url}. Or not`,
+  });
+});
+
+test('a controller that does not respond leads to the topic on recovery', () => {
+  for (const code of ['ECONNREFUSED', 'EHOSTUNREACH', undefined])
+    assert.match(new NoAnswer('https://10.0.0.1:8443', Object.assign(new Error('failed'), { code })).next ?? '', /explain recovery$/);
 });

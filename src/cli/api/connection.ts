@@ -36,7 +36,8 @@ export class NoAnswer extends PhotonError {
   constructor(url: string, cause: unknown) {
     const { message, next = 'Check that a controller runs there, and that no firewall blocks this port' } = unreachable(url, cause);
     const port = URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
-    super('api_unreachable', message, { where: url, next: next + port, cause });
+    const lost = isUntrusted(cause) ? '' : '. If its machine is lost, see: photoncloud-ctl explain recovery';
+    super('api_unreachable', message, { where: url, next: next + (port || lost), cause });
   }
 }
 
@@ -56,6 +57,8 @@ export class Connection {
   readonly #silenceMs: number;
   /** The one that answered last comes first. */
   #servers: Server[] = [];
+  /** As the user has named them. */
+  readonly #urls: string;
 
   /** `timeoutMs`: for a new connection. `own`: the certificate of a login without a credential. */
   constructor(login: Login & Partial<SavedLogin>, timeoutMs: number, own?: Connection['own']) {
@@ -64,6 +67,7 @@ export class Connection {
     this.own =
       credential && 'cert_file' in credential ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) } : own;
     this.#silenceMs = Math.max(silenceMs, timeoutMs);
+    this.#urls = login.urls.join();
     this.learn(login);
     const create = this.#agent.createConnection.bind(this.#agent);
     this.#agent.createConnection = (...given) => {
@@ -161,7 +165,9 @@ export class Connection {
     } catch (thrown) {
       throw new NoAnswer(server.url, thrown);
     }
-    throw fromApiError(refusal);
+    // A controller does not know by which address the user reaches it.
+    const advice = refusal.advice?.replace('photoncloud-ctl login URL', () => `photoncloud-ctl login ${this.#urls}`);
+    throw fromApiError({ ...refusal, ...(advice && { advice }) });
   }
 }
 

@@ -59,5 +59,5 @@ test('a restore into a new volume does not ask, and says how to read that volume
   const running = ctl(context, 'backup', 'restore', 'notes', '--as=old');
   await restoreReaches(context, 'done');
   assert.equal(await settle(context, running), 0);
-  assert.match(context.printed.out, /run on home: sudo docker volume inspect old\n/);
+  assert.match(context.printed.out, /restoring old of notes\/0 on home\n.*explain restore-files\n.*explain restore-rows\n$/s);
 });

@@ -8,9 +8,12 @@ import { slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
-import { printPreviousData, readingAdvice } from '#cli/output/previous-data.ts';
+import { printPreviousData } from '#cli/output/previous-data.ts';
 import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
+
+const howToRead = `To copy files from it, see: photoncloud-ctl explain restore-files
+For rows of a database: photoncloud-ctl explain restore-rows\n`;
 
 export function addRestoreCommand(group: Command): void {
   group
@@ -45,7 +48,7 @@ export function addRestoreCommand(group: Command): void {
       const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
       if (code !== exitCodes.done || printsData(context)) return code;
       if (as === undefined) await printPreviousData(context, started.service);
-      else context.terminal.out(readingAdvice(first.move.volumes?.join(' ') ?? as, first.move.to));
+      else context.terminal.out(howToRead);
       return code;
     });
 }

@@ -19,6 +19,16 @@ export interface Topic {
 
 const web = (lines: string): string => `services:\n  web:\n    image: example/web:1\n${lines.replaceAll(/^/gm, '    ')}`;
 
+/** The volume is external, so that a wrong name or node fails, and creates no empty one. */
+const rescue = (service: string, lines: string, path: string): string => `services:
+  ${service}:
+${lines.replaceAll(/^/gm, '    ')}
+    volumes: ["data:${path}"]
+    deploy: { placement: { constraints: [node.id==node-2] } }
+volumes:
+  data: { external: true, name: old }`;
+const afterRescue = { 'Remove the stack': 'stack delete rescue --yes --wait', 'Delete the volume': 'volume delete old' };
+
 export const topics: Readonly<Record<string, Topic>> = {
   'health-check': {
     summary: 'send requests only to replicas that are ready',
@@ -94,6 +104,32 @@ volumes:
     examples: { 'Add a target': 'backup target add offsite https://s3.example.com/backups', 'See the backups': 'backup list' },
     fields: ['service.backup', 'cluster.backup'],
     guides: ['volume-backups'],
+  },
+  'restore-files': {
+    summary: 'get single files back from a backup',
+    text: 'Restore the backup into a new volume, and mount that in a temporary stack. In the compose file, replace old and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    compose: rescue('files', 'image: busybox\ncommand: [sleep, 1d]\ninit: true', '/old'),
+    examples: {
+      'Restore into a new volume; nothing stops': 'backup restore shop-web --as old',
+      'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
+      'Fetch a file': 'cp rescue-files:/old/logo.png logo.png',
+      'Put it back': 'cp logo.png shop-web:/data/logo.png',
+      ...afterRescue,
+    },
+    guides: ['restore'],
+  },
+  'restore-rows': {
+    summary: 'get some rows of a database back from a backup',
+    text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. In the compose file, use the image and the mount path of your database, and replace old and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    compose: rescue('db', 'image: postgres:17\nhealthcheck: { test: pg_isready, interval: 2s }', '/var/lib/postgresql/data'),
+    examples: {
+      'Restore into a new volume; nothing stops': 'backup restore shop-db --as old',
+      'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
+      'Save the rows': 'exec -T rescue-db psql -U shop -c "COPY (SELECT * FROM orders WHERE id = 7) TO STDOUT" > rows',
+      'Load them into the database in use': 'exec -T shop-db psql -U shop -c "COPY orders FROM STDIN" < rows',
+      ...afterRescue,
+    },
+    guides: ['restore'],
   },
   migrations: {
     summary: 'migrate a database before the new version starts',
@@ -266,6 +302,17 @@ roles:
     },
     fields: ['cluster.floating_address'],
     guides: ['high-availability'],
+  },
+  recovery: {
+    summary: 'restore the cluster after its only controller is lost',
+    aliases: ['disaster-recovery'],
+    text: 'Apps on other machines continue without a controller, but nothing can be changed. If the machine can start again, start it. Otherwise make sure that it stays off, and run these commands as root on a new machine with the package. You need the recovery key, and the location and the keys of the backup target. Writes after the last backups are lost, and users must log in again.',
+    examples: {
+      'If no other machine runs, restore everything': 'install --restore https://s3.example.com/backups --machines-are-off',
+      'If others run, restore only the configuration, and answer no': 'install --restore https://s3.example.com/backups',
+      'Then connect the others over SSH, and follow the steps that it prints': 'cluster reconnect',
+    },
+    guides: ['disaster-recovery'],
   },
   manifest: {
     summary: 'describe a service without a compose file',

@@ -59,7 +59,7 @@ export const dataTexts: CommandTexts = {
   },
   'volume bind': {
     summary: 'let a replica start on a node that has its data',
-    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore of the cluster. If the cluster expects the data elsewhere, that copy must be missing or outdated, or its machine off. No file is changed.',
+    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore of the cluster. If the cluster expects the data elsewhere, that copy must be missing or outdated, or its machine off, and an empty copy is refused. No file is changed.',
     args: { slot: 'the replica, as SERVICE/SLOT' },
     examples: {
       'Start the first replica where its data is': 'volume bind shop-db/0 node-3',
@@ -124,9 +124,7 @@ export const dataTexts: CommandTexts = {
     summary: 'restore a backup',
     text: [
       'Replace the data of a service with a backup. The command asks first. The service runs until the backup is read, and then stops briefly. The replaced data, with all later writes, is kept as VOLUME.outdated-TIME.',
-      'To get back only some files or rows, restore into a new volume with --as. To read replaced data, copy it into a new volume with `volume copy`. Then continue on the node of that volume, here named old.',
-      'For files, `sudo docker volume inspect old` shows their path. Fetch a file with `ssh NODE sudo cat PATH > FILE`, and put it back with `cp FILE SERVICE:PATH`.',
-      'For rows, start a second server with the image and the mount path of the service, as in `sudo docker run -d --name old -v old:/var/lib/postgresql/data postgres:15`. Save the rows with `sudo docker exec old psql -U USER -c "COPY (SELECT …) TO STDOUT" > rows`, and load them with `exec -T SERVICE psql -U USER -c "COPY orders FROM STDIN" < rows`.',
+      'To get back only some files or rows, restore into a new volume with --as. To read replaced data, copy it into a new volume with `volume copy`. `explain restore-files` and `explain restore-rows` show how to read the new volume from any machine, without SSH.',
     ].join('\n'),
     args: backup,
     examples: {

@@ -5,6 +5,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { failNodes } from '#e2e/harness/cluster.ts';
 import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
 import { readRecord } from '#e2e/harness/records.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { serveMetadata } from './cloud.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
@@ -65,6 +66,19 @@ test("a name in the builder's /etc/hosts leads to the registry of a base image, 
   await builder.must(`echo '${one.ip} registry.internal' >>/etc/hosts`);
   await assert.rejects(deploy('true', builder, 'registry.internal:9/base'), { actual: 1, message: new RegExp(`dial tcp ${one.ip}:9`) });
   await deploy('grep -c registry.internal /etc/hosts || true', builder);
+  assert.equal(await pageOn(builder), '0\n');
+});
+
+test('if all nodes have lost a built image, problems and why name the command that builds it again', async () => {
+  const image = (await readRecord<Service>(cluster, 'services/shop-web'))?.run?.image ?? assert.fail();
+  await ctl('stack', 'stop', 'shop', '--wait');
+  for (const machine of [one, builder]) await machine.must(`docker rmi --force ${image}`);
+  await ctl('stack', 'start', 'shop');
+  for (const command of [['why', 'shop-web'], ['problems']])
+    await waitFor(`the advice of ${command[0]}`, async () =>
+      (await cluster.admin.ctl(command)).stdout.includes('build it again: photoncloud-ctl stack resume shop'),
+    );
+  await ctl('stack', 'resume', 'shop', '--wait');
   assert.equal(await pageOn(builder), '0\n');
 });
 

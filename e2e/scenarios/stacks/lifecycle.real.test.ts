@@ -78,6 +78,27 @@ test('pre_start runs while the service is stopped, and post_start before its dep
   assert.equal(read.stdout, 'pre 1\nstart\npost 1\nstop\npre 2\nstart\npost 2\n', read.stderr);
 });
 
+test('if a deployment changes a database and its migration, the job sees the new database', async () => {
+  for (const version of [1, 2]) {
+    // The previous instance serves while the new one starts, so a job that does not wait reads the previous version.
+    const serves = `echo ${version} >/dev/shm/version; /busybox sleep 5; trap exit TERM; /busybox httpd -f -p 8080 -h /dev/shm & wait`;
+    const reads = (host: string): string => `/busybox wget -qO- http://${host}:8080/version`;
+    const healthcheck = { test: ['CMD', ...reads('127.0.0.1').split(' ')], interval: '1s', start_period: '60s' };
+    const deployed = await deploy('schema', {
+      db: { ...server, ...sh(serves), healthcheck },
+      migrate: {
+        image: benchImage,
+        ...sh(`echo migration ${version} on database $$(${reads('db')})`),
+        depends_on: { db: { condition: 'service_healthy' } },
+      },
+      web: { ...server, depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+    });
+    assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+    const { stderr, stdout } = await scene.cluster.ctl(['job', 'logs', 'schema-migrate']);
+    assert.match(stdout, new RegExp(`migration ${version} on database ${version}$`, 'm'), stdout + stderr);
+  }
+});
+
 test('a failed hook ends the wait with its output', async () => {
   for (const key of ['pre_start', 'post_start']) {
     const deployed = await deploy(key.replace('_', '-'), { web: { ...server, [key]: [sh('echo no such table; exit 3')] } });

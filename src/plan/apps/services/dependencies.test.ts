@@ -233,3 +233,22 @@ for (const [state, update] of [
     cluster.settle();
     assert.deepEqual([cluster.status('db')?.rollout?.state, hasBegun()], [state, true]);
   });
+
+test('a dependency that needs the port of a service that waits for the job names that service, and starts again without the port', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('a');
+  const on = (port: number) => ({ publish: [{ host_port: port, port: 80 }] });
+  const db = { image: 'db:2', volumes: [{ source: 'data', target: '/data' }] };
+  cluster.put('service', serviceOf('db', { run: { ...db, image: 'db:1' } }));
+  cluster.put('service', serviceOf('web', { run: { image: 'web:1', ...on(8080) } }));
+  cluster.settle();
+  cluster.put('service', serviceOf('db', { run: { ...db, ...on(8080) } }));
+  const hasBegun = requestMigration(cluster);
+  cluster.put('service', serviceOf('web', { after: ['migrate'], run: { image: 'web:2', ...on(8081) } }));
+  cluster.settle();
+  assert.match(cluster.status('db')?.blocked[0]?.message ?? '', /port 8080 on a is used by web-0-/);
+  assert.equal(hasBegun(), false);
+  cluster.put('service', serviceOf('db', { run: db }));
+  cluster.settle();
+  assert.equal(hasBegun(), true);
+});

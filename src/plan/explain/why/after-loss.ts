@@ -29,7 +29,8 @@ const mostNamed = 4;
 export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string): string {
   const { data, meta, service, stack } = facts;
   const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
-  const advice = isLost ? `no running node has its image; build it again: ${rebuildCommand(stack)}` : usual;
+  const from = stack?.source?.git?.paused ? ' from the latest commit, which ends the pause and undoes a rollback' : '';
+  const advice = isLost ? `no running node has its image; build it again${from}: ${rebuildCommand(stack)}` : usual;
   // Without a restore, the records know each move, so another copy is one that an operator has released.
   const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
   if (copies.length === 0) return advice;

@@ -57,6 +57,9 @@ test('a built image that no node has is to be built again, not pushed or followe
   const facts = { meta: undefined, service: services.get('shop-web')?.record ?? assert.fail(), stack: stacks.get('shop')?.record };
   const advice = (reason: string): string => adviceAfterLoss({ ...facts, data: () => dataFactsOf(cluster.tables) }, reason, 'usual');
   for (const reason of ['image_missing', 'bound', 'no_node']) assert.match(advice(reason), /stack resume shop$/);
+  const git = facts.stack?.source?.git ?? assert.fail();
+  facts.stack = { stack: 'shop', source: { git: { ...git, paused: { by: 'anna', at: '2026-12-01T00:00:00Z', cause: 'rollback' } } } };
+  assert.match(advice('no_node'), /latest commit, .* undoes a rollback: photoncloud-ctl stack resume shop$/);
   cluster.put('node', { ...(cluster.node('n1') ?? assert.fail()), images: [image] });
   assert.equal(advice('bound'), 'usual');
 });

@@ -62,6 +62,8 @@ export interface ComposeInput {
   stack?: string;
   /** The caller stores the secrets, so they get names that no person can use. */
   isDeployment?: boolean;
+  /** The records that are jobs already. They get no note that they become one. */
+  knownJobs?: ReadonlySet<string>;
 }
 
 export interface Conversion {
@@ -181,6 +183,7 @@ function loadProject(
     relative: new Map(),
     secrets: new Map(),
     isDeployment: input.isDeployment === true,
+    knownJobs: input.knownJobs,
     places: input.places,
     attached: input.attached ?? new Map(),
     names: serviceNamesOf(services, { all: declared, stack }, report),
@@ -285,7 +288,7 @@ function fieldsIn({ resources = {}, run: { sandbox = {}, ...run } = {}, ...other
 
 function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Scope): Service {
   const { health, mode, update, replicas, ...others } = piece;
-  const { jobs, stack } = scope.project;
+  const { jobs, knownJobs, stack } = scope.project;
   const naming = { ...(stack !== undefined && { stack }), ...(aliases.length > 0 && { aliases: [...aliases] }) };
   const base = { name, protocol: 'tcp', ports: {}, ...naming } as const;
   if (jobs.has(scope.service)) {
@@ -293,7 +296,8 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
     const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) => scope.keys.has(key));
     for (const key of ignored) scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
     const start = stack === undefined ? `start it with photoncloud-ctl job run ${name}` : 'stack deploy starts it';
-    if (!hasSchedule(scope.at)) scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
+    if (!hasSchedule(scope.at) && !knownJobs?.has(name))
+      scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
     return { ...base, kind: 'job', ...others };
   }
   const rest = { ...(mode && { mode }), ...(replicas !== undefined && { replicas }), health: health ?? { type: 'image' } };

@@ -42,6 +42,7 @@ export interface Project {
   secrets: Map<string, GivenSecret>;
   /** As in `ComposeInput`. */
   isDeployment: boolean;
+  knownJobs: ReadonlySet<string> | undefined;
   places: ReadonlyMap<string, Place> | undefined;
   attached: ReadonlyMap<string, Attachment>;
   /** Of the first compose file. */

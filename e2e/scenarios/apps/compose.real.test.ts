@@ -155,7 +155,7 @@ test('a deployer of a stack who lacks its files sets a variable, edits, rolls ba
   assert.equal(await pageOf('notes'), 'first hello notes');
   assert.match(
     await stack(['history', 'notes']),
-    /\n4 .* pipeline\/\S+ +written +rollback to deployment 2 .*\n3 .* edit of compose.yaml .*\n2 .* change of GREETING .*\n1 .*\/notes +web\n$/,
+    /\n4 .* pipeline\/\S+ +applied +rollback to deployment 2 .*\n3 .* edit of compose.yaml .*\n2 .* change of GREETING .*\n1 .*\/notes +web\n$/,
   );
   await stack(['export', 'notes', out]);
   await stack(['deploy', 'copy', '-f', join(out, 'compose.yaml'), '--wait=300s']);

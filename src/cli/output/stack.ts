@@ -43,6 +43,13 @@ export function printPublished(terminal: Terminal, states: readonly ServiceState
   for (const { published, service } of states) if (published) terminal.out(`${service} listens at ${published.join(', ')}\n`);
 }
 
+/** Warns of what a successful wait does not cover: a cron job whose last run has failed, or that has not run yet. */
+export function printUnproven(terminal: Terminal, states: readonly ServiceState[]): void {
+  for (const { reason, service, state } of states)
+    if (state === 'failed' || state === 'scheduled')
+      terminal.err(`${visible(`${service}${state === 'failed' ? ' has failed' : ''}: ${reason}`)}\n`);
+}
+
 /** Prints the URLs of a stack, and what HTTPS needs. */
 export function printUrls(terminal: Terminal, stack: string, urls: readonly string[]): void {
   for (const url of urls) terminal.out(`${stack} is at ${url}\n`);

@@ -10,7 +10,7 @@ import type { Operations } from '#cli/core/operations.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { type ConsentFlags, withConsent } from '#cli/output/host-access.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
-import { followCompose, printPublished, printStackEvent, printUrls } from '#cli/output/stack.ts';
+import { followCompose, printPublished, printStackEvent, printUnproven, printUrls } from '#cli/output/stack.ts';
 import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
 
 /** Prints what a deployment would change, and returns the exit code. */
@@ -50,9 +50,7 @@ export async function deploy(
   const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
   printPublished(shown.terminal, states);
   if (ended !== exitCodes.done) return ended;
-  // The wait does not cover everything in the stack, such as the last run of a cron job.
-  for (const { reason, service, state } of states)
-    if (state === 'failed') printStackEvent(shown.terminal, { type: 'warning', message: `${service} has failed: ${reason}` });
+  printUnproven(shown.terminal, states);
   printUrls(shown.terminal, stack, await context.ops.stackUrls({ stack }));
   return ended;
 }

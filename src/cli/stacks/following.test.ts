@@ -51,10 +51,36 @@ test('stack deploy --from shows the build, and exits with 0 only if its own comm
   assert.deepEqual((await source())?.routes, []);
 });
 
+test("a deployed commit warns of a cron job's failed run, and the status marks a host that only redirects", async () => {
+  const { answered, context } = await bed();
+  const common = { stack: 'shop', protocol: 'tcp', ports: {}, run: { image: 'web' } };
+  const job = { ...common, name: 'shop-report', kind: 'job', schedule: { cron: '@daily' } };
+  await putAs(context, keyOf('demo', 'service', job.name), job);
+  const status = { observed_mod_revision: 1000, desired: 0, ready: 0, updated: 0, blocked: [], conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', job.name), status);
+  const run = { service: job.name, run_id: 'r', trigger: 'operator', created_at: since, state: 'failed' };
+  await putAs(context, keyOf('demo', 'job-run', job.name, 'r'), run);
+  assert.equal(
+    await answered(() => ctl(context, ...from, '--prune', '--host', 'a.example.org', '--host', 'b.example.org'), { state: 'deployed' }),
+    0,
+  );
+  assert.match(context.printed.err, /^shop-report has failed: r: failed/m);
+  const routes = [{ host: 'a.example.org', redirect: { to: 'https://b.example.org' } }, { host: 'b.example.org' }];
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), {
+    ...common,
+    name: 'shop-web',
+    protocol: 'http',
+    ports: { http: 80 },
+    routes,
+  });
+  assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
+  assert.match(context.printed.out, /host a\.example\.org \(only a redirect\), host b\.example\.org\n/);
+});
+
 test('another --host names the route that it removes, and the wait says why a service is not ready', async () => {
   const { answered, context } = await bed();
   await answered(() => ctl(context, ...from, '--host', 'a.example.org'), { state: 'deployed' });
-  const deployment = { number: 1, created_at: since, created_by: 'git/shop', origin: { type: 'commit' }, state: 'written' };
+  const deployment = { number: 1, created_at: since, created_by: 'git/shop', origin: { type: 'commit' }, state: 'applied' };
   const deployments = [{ ...deployment, services: ['shop-web'] }];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { ...(await readRecord(context, 'stack', ['shop'])), deployments });
   await putAs(context, keyOf('demo', 'service', 'shop-web'), { name: 'shop-web', protocol: 'http', ports: { http: 80 } });

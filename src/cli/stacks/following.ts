@@ -13,7 +13,7 @@ import type { Context } from '#cli/core/context.ts';
 import { readSources } from '#cli/core/sources.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { printResult, printText, progressContext } from '#cli/output/result.ts';
-import { followCompose, printPublished, printStackEvent, printUrls } from '#cli/output/stack.ts';
+import { followCompose, printPublished, printStackEvent, printUnproven, printUrls } from '#cli/output/stack.ts';
 import { followWait } from '#cli/output/wait.ts';
 import { exitCodeOf } from '#cli/output/written.ts';
 import type { ComposeFlags } from './compose-bundle.ts';
@@ -125,7 +125,9 @@ async function showCommit(context: Context, stack: string, request: CommitReques
     terminal.err(`to fix it: ${adviceOn(reason, {}, { stack, commit: attempt.commit })}\n`);
   }
   if (outcome !== 'done') return code;
-  printPublished(terminal, await follow(ops.stackStatus({ stack }), () => undefined));
+  const states = await follow(ops.stackStatus({ stack }), () => undefined);
+  printPublished(terminal, states);
+  printUnproven(terminal, states);
   printUrls(terminal, stack, await ops.stackUrls({ stack }));
   return code;
 }

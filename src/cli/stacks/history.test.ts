@@ -38,7 +38,7 @@ test('the history has who, when and from where, keeps 20 deployments with their 
   await deploy({});
   assert.equal((await context.store.list('')).revision, revision);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter|services:/);
-  await expect(stack(['history']), 0, new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +written +files of \\S+:${root}/shop +web\n22 `));
+  await expect(stack(['history']), 0, new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +applied +files of \\S+:${root}/shop +web\n22 `));
   assert.deepEqual([numbersOf(await record())?.length, numbersOf(await record())?.at(-1)], [20, 4]);
   assert.ok(((await readRecord(context, 'secret', ['shop', 'stack:deployments']))?.versions.length ?? 0) <= 21);
   rmSync(join(root, 'shop'), { recursive: true });
@@ -64,6 +64,31 @@ test('a deployment writes a database, then starts the job that depends on it, th
   assert.ok(Number(db) < Number(job) && Number(job) < Number(app), `${db}, ${job}, ${app}`);
 });
 
+test('a note about a job, downtime or variables is printed when it is new and in a dry run, and a rollback names the job that it runs', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  const keys = `${withPassword}\n    ports: ["81:80"]\n    x-photoncloud: { routes: [{ host: shop.example.org }] }\n    depends_on: { migrate: { condition: service_completed_successfully } }`;
+  const files = (tag: number, jobTag: number) => web(keys, tag, `  migrate: { image: localhost/web:${jobTag} }\n`);
+  const notesIn = (text: string) => ['the job: ', 'short downtime', 'Uses variables'].filter((note) => text.includes(note));
+  const succeed = async () => {
+    const revision = revisionOf((await readRecord(context, 'service', ['shop-migrate'])) ?? assert.fail());
+    for (const { key, value } of (await context.store.list(prefixOf('demo', 'job-run'))).kvs)
+      await putAs(context, key, { revision, ...(JSON.parse(value) as object), state: 'succeeded' });
+    await context.clock.advance(1000);
+  };
+  await expect(stack(['set-env', 'PASSWORD'], { input: 'first' }), 0);
+  assert.equal(notesIn(await deploy(files(1, 1))).length, 3);
+  await succeed();
+  assert.deepEqual(notesIn(await expect(stack(['set-env', 'PASSWORD'], { input: 'second' }), 0)), []);
+  assert.equal(notesIn(await deploy(files(2, 1), '--dry-run')).length, 3);
+  assert.deepEqual(notesIn(await deploy(files(2, 1))), ['Uses variables']);
+  assert.doesNotMatch(await expect(stack(['rollback']), 0), /runs again/);
+  await deploy(files(2, 2));
+  await succeed();
+  const printed = await expect(stack(['rollback']), 0, /shop-migrate runs again, .* does not undo a schema migration/);
+  assert.match(printed, /job-run\S+ created/);
+  assert.deepEqual(notesIn(printed), []);
+});
+
 test('a new password of a database gets a warning with the plan', async (t) => {
   const { deploy, stack } = await stackProject(t);
   const db = '  db: { image: localhost/postgres:15, environment: { POSTGRES_PASSWORD: "${PASSWORD}" }, volumes: ["data:/data"] }\n';
@@ -81,7 +106,7 @@ test('a deployment whose app crashes is failed, the status names the rollback, a
   const instance = { instance_id: 'i', service: 'shop-web', node_id: 'a', ip: '10.0.0.1', port: 1, slot: 0, revision, state: 'unhealthy' };
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, rollout });
   await putAs(context, keyOf('demo', 'instance', 'shop-web', 'i'), { ...instance, ...reasonFields(reasonOf('exited', { exit_code: 1 })) });
-  await expect(stack(['history']), 0, /\n2 .* failed .*\n1 .* written /);
+  await expect(stack(['history']), 0, /\n2 .* failed .*\n1 .* applied /);
   await expect(stack(['status']), 0, /shop-web: do: .*stack rollback shop\n/);
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
@@ -238,7 +263,7 @@ test('no deployment begins while another writes, and one that was killed blocks 
   await deploy({});
   assert.deepEqual(
     (await record())?.deployments?.map(({ state }) => state),
-    ['written', 'incomplete', 'written'],
+    ['applied', 'incomplete', 'applied'],
   );
 });
 
@@ -252,7 +277,7 @@ test('a deployment counts as written, even if the first write of that state fail
   };
   write(web('', 2));
   await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
-  assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['written', 3]);
+  assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['applied', 3]);
 });
 
 test('diff shows compose files and plain files, and of passwords only which have changed', async (t) => {
@@ -309,7 +334,7 @@ test('files that are too large, or a missing controller, cause a warning, and no
   write(web('', 3));
   const offline = { ...context, openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')) };
   await expect(stack(['deploy', '-f', file], {}, offline), 0, /could not keep the files .*: no controller runs/);
-  await expect(stack(['history']), 0, /\n3 .* written, not kept /);
+  await expect(stack(['history']), 0, /\n3 .* applied, not kept /);
   await expect(stack(['rollback', '--to', '1']), 0);
 });
 

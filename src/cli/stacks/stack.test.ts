@@ -345,6 +345,7 @@ test('a service with a schedule is a cron job, which a deployment does not start
   await becomeReady(context, 'shop-web');
   await becomeReady(context, 'shop-report', idle);
   assert.equal(await settle(context, deploy(context, yaml, ['--wait'])), 0, context.printed.err);
+  assert.match(context.printed.err, /^shop-report: not tested by a run yet; .*its image is not checked$/m);
   assert.deepEqual(await list(context, 'job-run'), []);
   assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
   assert.match(context.printed.out, /^shop-report +scheduled +0\/1 .*not tested by a run yet; next run at 2030.*image is not checked/m);

@@ -7611,9 +7611,9 @@ export interface Deployment {
   created_by: string;
   origin: DeploymentOrigin;
   /**
-   * `writing`: no other deployment may begin. `incomplete`: not all records were written. `failed`: a service that it changed had failed when the next deployment began.
+   * `applying`: no other deployment may begin. `applied`: all records were written; the services may not be ready yet. `incomplete`: not all records were written. `failed`: a service that it changed had failed when the next deployment began.
    */
-  state: 'writing' | 'written' | 'incomplete' | 'failed';
+  state: 'applying' | 'applied' | 'incomplete' | 'failed';
   /**
    * Version of a secret: a keyed hash of its scope, name and value.
    */

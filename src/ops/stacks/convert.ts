@@ -13,7 +13,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { documentOf } from '#ops/store/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
-import { downtimeWarning } from '#plan/stacks/deploy.ts';
+import { awaitedOf, downtimeWarning } from '#plan/stacks/deploy.ts';
 import type { FindingEvent } from './events.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
@@ -26,11 +26,17 @@ export interface ConvertInput {
 
 /**
  * Yields the findings and returns the records. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the
- * findings if a key is refused.
+ * findings if a key is refused. `known`: deployed services, whose notes about jobs and downtime are not repeated.
  */
 export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
-  { bundle, clusterVariables = {}, overrides, stack }: ConvertInput & Pick<ComposeInput, 'clusterVariables' | 'overrides'>,
+  {
+    bundle,
+    clusterVariables = {},
+    known = [],
+    overrides,
+    stack,
+  }: ConvertInput & Pick<ComposeInput, 'clusterVariables' | 'overrides'> & { known?: readonly Service[] },
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
@@ -42,6 +48,7 @@ export async function* convertRecords(
   const input = {
     built: new Set(built.keys()),
     isDeployment: place !== undefined,
+    knownJobs: new Set(known.filter((one) => awaitedOf(one) === 'run').map(({ name }) => name)),
     clusterVariables,
     overrides,
     ...(stack !== undefined && { stack }),
@@ -54,7 +61,9 @@ export async function* convertRecords(
   const result = placed ? await parse(context, 'compose', bundle, { ...input, imageVolumes, ...placed }) : whole;
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (hasRefusedKey(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
-  if (place) for (const message of result.services.flatMap((one) => downtimeWarning(one) ?? [])) yield { type: 'warning', message };
+  const warned = new Set(known.map(downtimeWarning));
+  for (const message of place ? result.services.map(downtimeWarning) : [])
+    if (message !== undefined && !warned.has(message)) yield { type: 'warning', message };
   // Other names stay: a deployer could have pinned them in the running services.
   const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
   const services = result.services.map((service) => withBuiltImage(service, ids));

@@ -23,7 +23,7 @@ import { refuseRenames } from '#ops/write/database-guards.ts';
 import { type Provision, planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write/grants.ts';
 import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
-import { ensureRun, runRows } from '#ops/jobs/runs.ts';
+import { ensureRun, runRows, runsOf } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/store/change.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
 import { readRecords } from '#ops/store/read.ts';
@@ -33,8 +33,9 @@ import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { serviceRows } from '#ops/apps/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
-import { awaitedOf, droppedLater, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
+import { awaitedOf, currentRun, droppedLater, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { backupAfter, droppedOf, isFromCommit } from '#plan/stacks/deployments.ts';
 import { type DataChoice, refusal, twinsOf } from '#plan/stacks/existing-data.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
@@ -136,7 +137,7 @@ async function* convertForNodes(
     basis,
     wasCommit,
     ...stored
-  }: { basis: Basis; clusterVariables: Record<string, string>; wasCommit: boolean } & Pick<Stack, 'overrides'>,
+  }: { basis: Basis; clusterVariables: Record<string, string>; known: readonly Service[]; wasCommit: boolean } & Pick<Stack, 'overrides'>,
   services: readonly Service[],
   others: readonly Service[],
 ): AsyncGenerator<StackEvent, Converted> {
@@ -194,7 +195,13 @@ function storedPartsOf(
   return { ofDeployers, isStored: isKept(basis) || (isOfOthers && mayGrant) };
 }
 
-async function* planStack(context: StackContext, input: DeployInput, basis: Basis): AsyncGenerator<StackEvent, StackPlan> {
+/** A preview also has the notes that an earlier deployment has shown. */
+async function* planStack(
+  context: StackContext,
+  input: DeployInput,
+  basis: Basis,
+  isPreview = false,
+): AsyncGenerator<StackEvent, StackPlan> {
   const { bundle, keepImages, prune, stack, takeOver } = input;
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
@@ -206,8 +213,10 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   const variables = await planVariables(context, read, input.setVariables ?? {}, basis.type !== 'rollback');
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
-  const given = { basis, clusterVariables: variables.values, overrides: overridesAfter(read, basis), wasCommit: isFromCommit(read) };
+  const known = isPreview ? [] : services;
+  const given = { basis, known, clusterVariables: variables.values, overrides: overridesAfter(read, basis), wasCommit: isFromCommit(read) };
   const { converted, ofData, old, placed } = yield* convertForNodes(context, input, given, services, others);
+  yield* remarkVariables(given, converted);
   const backup = yield* remarkSettings(input, { read, converted, variables });
   yield* remarkOverrides(given, converted, services);
   for (const image of unbuiltImages(input, basis, converted, services))
@@ -284,6 +293,21 @@ async function* remarkChanges(context: OpContext, changes: readonly Change[], ba
   for (const { base, record } of changes.filter(isService) as { base?: Service; record: Service }[])
     if (base?.stopped && !record.stopped)
       yield { type: 'warning', message: `${record.name} is stopped, and this deployment starts it again` };
+  for (const job of basis.type === 'rollback' ? servicesOf(changes.filter(needsRun)) : [])
+    if (!isInternalJob(job) && !currentRun(job, await runsOf(context, job.name)))
+      yield {
+        type: 'warning',
+        message: `${job.name} runs again, with the settings of the restored deployment. A rollback does not undo a schema migration`,
+      };
+}
+
+/** The user's own files may have other values, so each deployment of them has this note. */
+function* remarkVariables(
+  { basis, known }: { basis: Basis; known: readonly Service[] },
+  { usedVariables: used }: Conversion,
+): Generator<StackEvent> {
+  if (used.length === 0 || (basis.type !== 'own' && known.length > 0)) return;
+  yield { type: 'note', message: `Uses variables that are set in the cluster, instead of those of .env and the shell: ${used.join(', ')}` };
 }
 
 function* remarkOverrides(
@@ -341,7 +365,7 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 
 /** Returns what `deployBundle` would change. */
 export async function* diffBundle(context: StackContext, input: DeployInput, basis: Basis): ReturnType<typeof diffStack> {
-  const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, basis);
+  const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, basis, true);
   const { left, takeover } = plan;
   const changes = input.showValues ? await withValues(context, input.stack, plan.changes, plan.secrets) : plan.changes;
   const warnings = describeLeftovers(left, input);

@@ -3,7 +3,7 @@
 // user names the fingerprint of the new one.
 import { withRoutes } from '#compose/added-routes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { CommitAttempt, GitSource, Stack } from '#model/core/generated.ts';
+import type { CommitAttempt, GitSource, Service, Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -194,20 +194,29 @@ async function ensureDeployKey(context: SecretsContext, stack: string, isNew: bo
   return key.public_key;
 }
 
-function describeSource(stack: string, { env_files = [], files = [], path, ref, routes = [], url }: GitSource): string {
-  const parts = [url, ...(path ? [`directory ${path}`] : []), ...files, ...env_files, ...routes.map(({ host }) => `host ${host}`)];
+/** A route of the compose files has precedence over one of `--host`, so a deployed host may only redirect. */
+function describeSource(
+  stack: string,
+  { env_files = [], files = [], path, ref, routes = [], url }: GitSource,
+  services: readonly Service[] = [],
+): string {
+  const hosts = routes.map(({ host }) => {
+    const deployed = services.flatMap((one) => one.routes ?? []).filter((route) => route.host === host);
+    return `host ${host}${deployed.length > 0 && deployed.every(({ redirect }) => redirect) ? ' (only a redirect)' : ''}`;
+  });
+  const parts = [url, ...(path ? [`directory ${path}`] : []), ...files, ...env_files, ...hosts];
   return `${stack} follows ${ref} of ${parts.join(', ')}`;
 }
 
 /** Says which repository a stack follows, which commit it has, and what is waiting. Says nothing if it follows none. */
-export async function* describeFollowing(context: OpContext, stack: string): AsyncGenerator<MessageEvent> {
+export async function* describeFollowing(context: OpContext, stack: string, services: readonly Service[]): AsyncGenerator<MessageEvent> {
   const found = await readOne(context, 'stack', [stack]);
   const git = recordIn(found)?.source?.git;
   if (!found?.ok || !git) return;
   const { modRevision: revision, record } = found.entry;
   const status = await readRecord(context, 'stack-status', [stack]);
   const note = (message: string) => ({ type: 'note', message }) as const;
-  yield note(describeSource(stack, git));
+  yield note(describeSource(stack, git, services));
   yield note(describeDeployed(record));
   for (const { details, message, reason } of followingObstacles(stack, git, status)) {
     yield note(message);

@@ -48,7 +48,7 @@ function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
 /** Returns the services of a stack, and what they wait for. Its notes name the deployed commit. Throws `not_found`. @role viewer for stacks */
 export async function* stackStatus(context: OpContext, { stack }: { stack: string }): AsyncGenerator<MessageEvent, ServiceState[]> {
   const { services } = yield* findStack(context, stack);
-  yield* describeFollowing(context, stack);
+  yield* describeFollowing(context, stack, recordsIn(services));
   const shown = new Set(recordsIn(withoutInternal(services)).map(({ name }) => name));
   // An internal job that has not succeeded explains what a service waits for.
   return (await readStates(context, services)).filter((one) => shown.has(one.service) || !isDone(one));

@@ -65,11 +65,6 @@ export function* remarkSettings(
   { converted, read, variables: { changed, values } }: { read: Stack; converted: Conversion; variables: PlannedVariables },
 ): Generator<MessageEvent, Stack['backup']> {
   const { usedVariables: used } = converted;
-  if (used.length > 0)
-    yield {
-      type: 'note',
-      message: `Uses variables that are set in the cluster, instead of those of .env and the shell: ${used.join(', ')}`,
-    };
   const { set = [], removed = [] } = Object.groupBy(changed, (name) => (Object.hasOwn(values, name) ? 'set' : 'removed'));
   if (removed.length > 0) yield { type: 'note', message: `Removes ${listed(removed)} from the variables of the cluster` };
   if (type === 'rollback' && set.length > 0) yield { type: 'note', message: `Restores the previous value of ${listed(set)}` };

@@ -78,7 +78,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack rollback': {
     summary: 'roll back to a previous deployment',
-    text: 'Deploy the files and images of a previous deployment. Data stays as it is, and so do the environment variables that are set in the cluster.',
+    text: 'Deploy the files and images of a previous deployment. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.',
     examples: { 'Undo the last deployment': 'stack rollback shop --wait', 'Roll back to deployment 3': 'stack rollback shop --to 3' },
     guides: ['stack-history'],
   },

@@ -79,7 +79,7 @@ export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove }
 export { startEmpty } from '#ops/volumes/start-empty.ts';
 export { releaseVolumes } from '#ops/volumes/release.ts';
 export { deleteVolume } from '#ops/volumes/delete.ts';
-export { listVolumes, showVolume } from '#ops/volumes/read.ts';
+export { listPreviousData, listVolumes, showVolume } from '#ops/volumes/read.ts';
 
 // Backups
 export { includeInBackups } from './backups/coverage.ts';

@@ -55,6 +55,8 @@ async function list(context: Context, slots: string | undefined): Promise<void> 
     const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
     out(renderTable(head, rows, colour));
     err(changingFilesNote(found));
+    for (const [why, some] of Map.groupBy(found, (one) => one.incomplete))
+      if (why !== undefined) err(`${paint(`${some.map((one) => `${one.service}/${one.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
     for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
 }

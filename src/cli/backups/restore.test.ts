@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
-import { settle } from '#ops/testing/context.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
 
@@ -53,11 +54,41 @@ test('at a terminal, a restore asks once, even if time passes, and then names th
   assert.match(context.printed.out, /kept in:\n {2}(notes\.outdated-\w+) on home\nTo find its files, run on home: .* inspect \1\n/);
 });
 
-test('a restore into a new volume does not ask, and says how to read that volume', async () => {
-  const context = testContext();
+test('a restore into a new volume does not ask, and says how to read its files, and the rows of a database', async () => {
+  for (const image of ['notes:2', 'postgres:17']) {
+    const context = testContext();
+    await putUpdatedService(context);
+    const run = { image, volumes: [{ source: 'notes', target: '/data' }] };
+    await putAs(context, keyOf('demo', 'service', 'notes'), { name: 'notes', ports: {}, protocol: 'tcp', run });
+    const running = ctl(context, 'backup', 'restore', 'notes', '--as=old');
+    await restoreReaches(context, 'done');
+    assert.equal(await settle(context, running), 0);
+    assert.match(context.printed.out, /restoring old of notes\/0 on home\n.*explain restore-files\n/s);
+    assert.equal(context.printed.out.includes('explain restore-rows'), image === 'postgres:17');
+  }
+});
+
+test('if the agent does not respond after a restore, the command says that the previous data is unknown', async () => {
+  const context = { ...testContext(), openAgents: new MemoryAgents().openAgents };
   await putUpdatedService(context);
-  const running = ctl(context, 'backup', 'restore', 'notes', '--as=old');
+  const running = ctl(context, 'backup', 'restore', 'notes', '--yes');
   await restoreReaches(context, 'done');
   assert.equal(await settle(context, running), 0);
-  assert.match(context.printed.out, /restoring old of notes\/0 on home\n.*explain restore-files\n.*explain restore-rows\n$/s);
+  assert.match(context.printed.err, /^could not ask home for previous data: no response\. .* volume list$/m);
+});
+
+test('after a restore of the cluster, backup list says that it may be incomplete, until the next backup', async () => {
+  const context = testContext();
+  await putUpdatedService(context);
+  const [before, after] = ['2026-12-01T00:00:00Z', '2026-12-03T00:00:00Z'];
+  const restore = { backup_at: before, restored_at: '2026-12-02T00:00:00Z', confirmed: true };
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: before, restore });
+  await assert.rejects(ctl(context, 'backup', 'list', 'notes'), { code: 'not_found', message: /the target may have some/ });
+  const slot = { service: 'notes', slot: '0', node_id: 'home', sources: ['notes'], repository: 'demo-5f0c1a2e/_/notes/0' };
+  for (const at of [after, before]) {
+    const snapshots = [{ id: '4bba301e', target: 'far', at }];
+    await putAs(context, keyOf('demo', 'backup', 'notes', '0'), { ...slot, created_at: before, saved_at: at, snapshots });
+    assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
+    assert.equal(/^notes\/0: the target may have newer backups than these/m.test(context.printed.err), at === before);
+  }
 });

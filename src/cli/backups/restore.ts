@@ -12,8 +12,8 @@ import { printPreviousData } from '#cli/output/previous-data.ts';
 import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
-const howToRead = `To copy files from it, see: photoncloud-ctl explain restore-files
-For rows of a database: photoncloud-ctl explain restore-rows\n`;
+const forFiles = 'To copy files from it, see: photoncloud-ctl explain restore-files\n';
+const forRows = 'For rows of a database: photoncloud-ctl explain restore-rows\n';
 
 export function addRestoreCommand(group: Command): void {
   group
@@ -48,7 +48,7 @@ export function addRestoreCommand(group: Command): void {
       const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
       if (code !== exitCodes.done || printsData(context)) return code;
       if (as === undefined) await printPreviousData(context, started.service);
-      else context.terminal.out(howToRead);
+      else context.terminal.out(started.is_database ? forFiles + forRows : forFiles);
       return code;
     });
 }

@@ -10,7 +10,7 @@ test('backup target add says that a directory is not tested, and names the comma
   const bare = testContext();
   const context = { ...bare, openAgents: (await putVolumes(bare)).openAgents };
   assert.equal(await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups'), 0);
-  assert.match(context.printed.out, /^backup-target\/near saved, but not tested\..*schedules none for bind mounts/s);
+  assert.match(context.printed.out, /^backup-target\/near saved, but not tested\..*daily at 00:00 UTC.*schedules none for bind mounts/s);
   const advice = [...context.printed.out.matchAll(/^To see .*: photoncloud-ctl (.*)/gm)].map(([, command = '']) => command);
   assert.deepEqual(advice, ['volume list', 'volume show NAME', 'status']);
   for (const command of advice) await ctl(context, ...command.replace('NAME', 'old').split(' '));

@@ -45,7 +45,7 @@ test('list explains anonymous volumes', async () => {
   const volumes = [{ source: 'shop_web.at.data_dc8f97c3', is_own: true }];
   const context = { ...(await cluster()), openAgents: new MemoryAgents({ n1: { volumes } }).openAgents };
   await ctl(context, 'volume', 'list');
-  assert.match(context.printed.err, /^note: NAME\.at\.PATH is an anonymous volume/);
+  assert.match(context.printed.err, /^note: NAME\.at\.PATH is an anonymous volume.* Use a named volume for data that matters/);
 });
 
 test('show names the schedule of the backups', async () => {

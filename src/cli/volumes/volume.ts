@@ -19,7 +19,7 @@ import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 import { addMoveCommands } from '#cli/moves/volume-move.ts';
 
 const anonymousNote =
-  'note: NAME.at.PATH is an anonymous volume: the image declares a VOLUME at that path, or the compose file mounts one without a name. It keeps what the app writes there, and needs nothing from you\n';
+  'note: NAME.at.PATH is an anonymous volume: the image declares a VOLUME at that path, or the compose file mounts one without a name. It keeps its data through updates, but is left behind if you rename the service, and is protected only from about 30 seconds after the first write. Use a named volume for data that matters; a new one starts empty, so copy the data into it\n';
 
 export function addVolumeCommands(program: Command): void {
   const volume = program.command('volume');

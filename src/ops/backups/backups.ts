@@ -1,6 +1,7 @@
 // Lists the backups of volumes, requests a backup or a verification, and waits for it.
 import { passwordSecret } from '#model/backups/backups.ts';
 import { bytesText } from '#model/core/bytes.ts';
+import { restoreCommand } from '#model/core/commands.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecords } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -14,13 +15,13 @@ import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { parseIds, parseWholeIds } from '#ops/store/kinds.ts';
-import { checkExists, readRecords } from '#ops/store/read.ts';
+import { checkExists, readRecord, readRecords } from '#ops/store/read.ts';
 import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
-import { agesOf, type BackupAges, backupFindings } from '#plan/backups/findings.ts';
+import { agesOf, type BackupAges, backupFindings, mayLackBackups } from '#plan/backups/findings.ts';
 import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -28,6 +29,8 @@ import type { Mirror } from '#store/mirror.ts';
 export interface ListedBackups extends Backup, BackupAges {
   /** Failed and overdue attempts, in words. */
   problems: string[];
+  /** After a restore of the cluster, until the next backup: a warning that `snapshots` may lack the newest backups. */
+  incomplete?: string;
 }
 
 /** Parses `SERVICE` or `SERVICE/SLOT`, also with the short name of a service. */
@@ -46,10 +49,21 @@ export async function listBackups(context: OpContext, { slots }: { slots?: strin
   const only = slots === undefined ? undefined : await slotsNamed(context, slots);
   const all = await readRecords(context, 'backup');
   const records = all.filter(({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot));
-  if (only && records.length === 0)
-    throw new PhotonError('not_found', `there are no backups of ${slots}`, { next: `To make one: photoncloud-ctl backup run ${slots}` });
+  const meta = await readRecord(context, 'cluster', []);
+  if (slots !== undefined && records.length === 0)
+    throw mayLackBackups(meta, undefined)
+      ? new PhotonError('not_found', `the cluster knows no backups of ${slots}, but it was restored, and the target may have some`, {
+          next: `To look for one, and replace nothing: ${restoreCommand(slots)} --as NAME. To make one: photoncloud-ctl backup run ${slots}`,
+        })
+      : new PhotonError('not_found', `there are no backups of ${slots}`, { next: `To make one: photoncloud-ctl backup run ${slots}` });
+  const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. The next backup adds them to the list. Until then, backup restore without an ID takes the newest one in the target`;
   const nowMs = context.clock.now();
-  return records.map((one) => ({ ...one, ...agesOf([one]), problems: backupFindings(one, nowMs).map(({ message }) => message) }));
+  return records.map((one) => ({
+    ...one,
+    ...agesOf([one]),
+    problems: backupFindings(one, nowMs).map(({ message }) => message),
+    ...(mayLackBackups(meta, one) && { incomplete }),
+  }));
 }
 
 export interface BackupAccess {

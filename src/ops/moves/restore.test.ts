@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { keyOf } from '#model/core/keys.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { cancelMove, listMoves } from './moves.ts';
 import { drainNode } from '#ops/nodes/intent.ts';
-import { collect, opContext, settle } from '#ops/testing/context.ts';
+import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
 import { readValid } from '#ops/store/change.ts';
-import { restoreBackup, restoreRevision } from './restore.ts';
+import { restoreBackup, type RestoreInput, restoreRevision } from './restore.ts';
 
 const input = { slots: 'notes', toRevision: '1', confirm: true };
 
@@ -51,4 +52,29 @@ test('a drain keeps the record of a cancelled restore', async () => {
     (await listMoves(context)).map(({ from, phase }) => [from, phase]),
     [['home', 'cancelled']],
   );
+});
+
+test('the question before a restore has the time of the backup, and says if that is uncertain', async () => {
+  const context = opContext();
+  await putUpdatedService(context);
+  const [first, second] = ['2026-12-01T00:00:00Z', '2026-12-02T00:00:00Z'];
+  const asks = (more: Partial<RestoreInput>, text: string) =>
+    assert.rejects(restoreBackup(context, { slots: 'notes', ...more }), ({ message }: Error) => message.includes(text));
+  await asks({}, 'its newest backup (time unknown: ');
+  const snapshots = [
+    { id: 'bbbbbbbb', target: 'far', at: second },
+    { id: 'aaaaaaaa', target: 'far', at: first },
+  ];
+  const slot = { service: 'notes', slot: '0', node_id: 'home', sources: ['notes'], repository: 'demo-5f0c1a2e/_/notes/0' };
+  const [key, record] = [keyOf('demo', 'backup', 'notes', '0'), { ...slot, created_at: first, saved_at: second, snapshots }];
+  await putAs(context, key, { ...record, saved_sources: [] });
+  await asks({}, `(from ${second} if the directory on home has that one)`);
+  await putAs(context, key, record);
+  await asks({}, `its newest backup (from ${second})`);
+  await asks({ at: '2026-12-01T12:00:00Z' }, `Z (from ${first})`);
+  await asks({ snapshot: 'aaaaaaaa' }, `the backup aaaaaaaa (from ${first})`);
+  await asks({ snapshot: 'cccccccc' }, 'the backup cccccccc (time unknown)');
+  const restore = { backup_at: second, restored_at: '2026-12-03T00:00:00Z', confirmed: true };
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: first, restore });
+  await asks({}, `(from ${second}, or a later one that the restored cluster does not know)`);
 });

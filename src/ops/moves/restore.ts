@@ -22,7 +22,9 @@ import { createContext } from '#plan/placement/context.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
+import { describeBackups } from '#plan/moves/restore.ts';
+import { kindOfImage } from '#plan/volumes/database-detection.ts';
+import { backupOf, requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
@@ -48,6 +50,8 @@ export interface RestoreInput {
 export interface RestoreStarted {
   service: string;
   moves: MoveStarted[];
+  /** Whether the service has the image of a database server, or dumps among its backups. */
+  is_database: boolean;
 }
 
 export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapshot'>, Consent {
@@ -57,12 +61,13 @@ export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapsho
 
 /**
  * Starts the restore of a backup. If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`,
- * `unsupported` with what to do, and without `confirm` `unconfirmed` if it replaces data on a node that reports.
+ * `unsupported` with what to do, and without `confirm` `unconfirmed` if it replaces data on a node that reports. Once its move is done,
+ * `listPreviousData` returns the replaced data.
  * @role operator, changes
  */
 export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {
-  const { moves, service } = await startRestore(context, input);
-  return { service, moves };
+  const { revision: _revision, ...started } = await startRestore(context, input);
+  return started;
 }
 
 /**
@@ -132,14 +137,14 @@ async function startRestore(
       });
     moves.push(underWay.includes(move) ? move : validated('move', move));
   }
-  if (as === undefined && !input.confirm) {
-    const backup = id === undefined ? `its newest backup${at === undefined ? '' : ` up to ${at}`}` : `the backup ${id}`;
-    for (const move of moves) if (!underWay.includes(move)) refuseUnconfirmed(tables, move, backup, 'restore with --as NAME');
-  }
+  if (as === undefined && !input.confirm)
+    for (const move of moves)
+      if (!underWay.includes(move)) refuseUnconfirmed(tables, move, describeBackups(tables, move), 'restore with --as NAME');
   const started: MoveStarted[] = [];
   for (const move of moves)
     started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
-  return { service: name, moves: started, revision };
+  const hasDumps = moves.some((move) => backupOf(tables, move)?.snapshots.some(({ content }) => content === 'dump'));
+  return { service: name, moves: started, is_database: hasDumps || kindOfImage(service.run) !== undefined, revision };
 }
 
 /** Returns the slots to restore. `areAll`: all of them, as a previous revision must find no slot with newer data. */

@@ -2,10 +2,11 @@
 // Guarantees: a node that does not respond delays the others by a few seconds at most.
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
+import { previousCopiesOf, type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { type Agents, type AgentsContext, askEachNode, type UnansweredEvent, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
+import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 
 /** Why some sizes are absent: a node did not respond, or its agent is still `measuring`. */
@@ -30,6 +31,22 @@ export function listVolumes(context: AgentsContext): AsyncGenerator<VolumeEvent,
 /** Returns the volume on each node that has it. Throws as `rowsNamed`, and `api_denied`. @role viewer for stacks */
 export function showVolume(context: AgentsContext, { name }: { name: string }): AsyncGenerator<VolumeEvent, VolumeRow[]> {
   return selectVolumes(context, (found) => rowsNamed(found, name));
+}
+
+/** The data of a service that restores and moves have replaced. */
+export interface PreviousData {
+  /** Sorted by name and node. */
+  copies: VolumeRow[];
+  /** The nodes that did not respond. They may have more copies. */
+  unanswered: { node_id: string; problem: string }[];
+}
+
+/** Returns the copies of a service's data that restores and moves have left. Throws `api_denied`. @role viewer for stacks */
+export async function listPreviousData(context: AgentsContext, input: { service: string }): Promise<PreviousData> {
+  await checkExists(context);
+  const service = await completeName(context, { name: input.service });
+  const { problems, rows } = await withAgents(context, (agents) => readVolumes(context, agents));
+  return { copies: previousCopiesOf(rows, service), unanswered: [...problems].map(([node, problem]) => ({ node_id: node, problem })) };
 }
 
 async function* selectVolumes(context: AgentsContext, select: (found: Volumes) => VolumeRow[]): AsyncGenerator<VolumeEvent, VolumeRow[]> {

@@ -1,5 +1,5 @@
 // Reports on backups for users: their ages, their problems, and their events. Pure.
-import type { Backup, BackupContent } from '#model/core/generated.ts';
+import type { Backup, BackupContent, ClusterMeta } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -35,6 +35,11 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
     ...(readable && { readable_backup_at: readable.at }),
     ...(verified && { verified_backup_at: verified.at }),
   };
+}
+
+/** Checks whether a slot's record may lack backups: it is from a restored store, and no backup has listed its repository since. */
+export function mayLackBackups(meta: ClusterMeta | undefined, record: Backup | undefined): boolean {
+  return (record?.saved_at ?? '') < (meta?.restore?.restored_at ?? '');
 }
 
 function explainFailure(record: Backup, task: 'backup' | 'verify', problem: string): Explained {

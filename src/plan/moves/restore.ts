@@ -11,6 +11,8 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { orderAppOf } from '#plan/backups/dumps.ts';
+import { mayLackBackups } from '#plan/backups/findings.ts';
+import type { Snapshot } from '#plan/backups/retention.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/slot-data.ts';
 import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
@@ -18,6 +20,7 @@ import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { mostSources } from '#model/volumes/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
@@ -197,11 +200,35 @@ function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: 
  */
 function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, { at, needs_all: isTotal }: Restore): string | undefined {
   const { tables } = context.snapshot;
-  const { saved_at: savedAt = '', snapshots = [] } = backupOf(tables, part) ?? {};
-  if (!isTotal && savedAt < (tables.meta?.record.restore?.restored_at ?? '')) return undefined;
+  return isTotal || !mayLackBackups(tables.meta?.record, backupOf(tables, part)) ? newestRecorded(tables, part, at)?.id : undefined;
+}
+
+function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot | undefined {
   // Users see times in whole seconds.
   const isEarly = (time: string): boolean => at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
-  return snapshots.find((one) => one.target === part.target && one.found_at === undefined && isEarly(one.at))?.id;
+  return backupOf(tables, part)?.snapshots.find((one) => one.target === part.target && one.found_at === undefined && isEarly(one.at));
+}
+
+/** Returns the backups that a restore will read, in words, with what the records know of their times. */
+export function describeBackups(tables: ClusterTables, { restore, to }: Move): string {
+  const { at, parts = [] } = restore ?? {};
+  const describe = (part: RestorePart): string => {
+    const record = backupOf(tables, part);
+    if (part.snapshot !== undefined) {
+      const named = record?.snapshots.find(({ id }) => id === part.snapshot);
+      const time = named ? `from ${named.at}${named.found_at === undefined ? '' : ', unconfirmed'}` : 'time unknown';
+      return `the backup ${part.snapshot} (${time})`;
+    }
+    const newest = `${parts.length > 1 ? `the newest backup of ${slotName(part)}` : 'its newest backup'}${at === undefined ? '' : ` up to ${at}`}`;
+    const known = newestRecorded(tables, part, at);
+    if (!known) return `${newest} (time unknown: the cluster has recorded none in the target ${part.target})`;
+    const target = tables.backupTargets.get(part.target)?.record;
+    // Each node may have a directory of its own.
+    const isElsewhere = target && !isRemote(target) && (record?.node_id !== to || record.saved_sources?.length === 0);
+    const later = mayLackBackups(tables.meta?.record, record) ? ', or a later one that the restored cluster does not know' : '';
+    return `${newest} (from ${known.at}${isElsewhere ? ` if the directory on ${to} has that one` : ''}${later})`;
+  };
+  return parts.map(describe).join(' and ');
 }
 
 /** Returns the part with a warning if its order has restored an unrecorded snapshot, or has found newer ones. */

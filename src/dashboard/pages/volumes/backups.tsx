@@ -43,7 +43,7 @@ export function Backups({ service: only, warning }: { service?: string; warning?
           { title: 'State', cell: (one) => <State {...one} /> },
           { title: 'Content', kind: 'detail', cell: ({ backup_content: content }) => content && contents[content] },
           { title: 'Kept', kind: 'detail', cell: ({ snapshots }) => snapshots.length },
-          { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
+          { title: 'Last', cell: (one) => <Last {...one} /> },
           { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
           { title: 'Actions', kind: 'actions', cell: (one) => <Actions backups={one} warning={warning} /> },
         ]}
@@ -67,6 +67,15 @@ function State({ backup_at: last, problems: [problem], readable_backup_at: reada
   return last === readable ? <Status tone="idle">Readable</Status> : <Status tone="warn">Not checked</Status>;
 }
 
+function Last({ backup_at: at, incomplete }: Backups) {
+  return (
+    <>
+      <Time at={at} />
+      {incomplete !== undefined && <p className="muted">The target may have newer backups: the cluster was restored</p>}
+    </>
+  );
+}
+
 const inState = 'Its row under Backups, on this page, shows its progress and its result.';
 const inMoves = 'Moves and restores, on this page, shows its progress and its result.';
 
@@ -78,7 +87,7 @@ const started = (title: string, progress: string) => () => (
 
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
-  const { snapshots, stack } = backups;
+  const { incomplete, snapshots, stack } = backups;
   const [slots, snapshot] = [slotOf(backups), chosen ?? snapshots[0]?.id];
   const common = (note: string) => ({
     stack,
@@ -129,6 +138,13 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
           >
             {warning !== undefined && <Notice tone="warn" title={warning} />}
+            {incomplete !== undefined && (
+              <Notice tone="warn" title="This list may be incomplete">
+                <p>
+                  <Sentence text={incomplete} />
+                </p>
+              </Notice>
+            )}
             {choice}
           </Action>
         </>

@@ -28,6 +28,7 @@ export const tour: Tour = async (ops, cluster) => {
 
   assert.equal((await collect(ops.listVolumes(context))).result[0]?.volume, 'old');
   assert.equal((await collect(ops.showVolume(context, { name: 'old' }))).result[0]?.size_bytes, 1);
+  assert.deepEqual((await ops.listPreviousData(context, { service: 'web' })).copies, []);
   assert.deepEqual(await ops.deleteVolume(context, { name: 'old', confirm: true }), [{ volume: 'old', node_id: 'n1', action: 'deleted' }]);
 
   const id = `sha256:${'1'.repeat(64)}`;

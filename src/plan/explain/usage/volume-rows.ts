@@ -2,7 +2,7 @@
 import { compareTexts } from '#model/core/compare.ts';
 import { mountedVolumes, runOfSlot, slotSuffix } from '#model/volumes/mounts.ts';
 import type { Run } from '#model/core/generated.ts';
-import { isImageVolume, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
+import { isImageVolume, outdatedSuffix, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { agesOf, type BackupAges } from '#plan/backups/findings.ts';
 import { backupSettingsOf, type SettingsTables } from '#plan/backups/settings.ts';
 import { whyNoBackups } from '#plan/backups/unsaved.ts';
@@ -98,6 +98,12 @@ function schedulesOf(tables: Tables, { data_of: slots }: VolumeRow): string[] {
 /** Returns whether a move or a restore has replaced this copy. */
 export function isLeftBehind({ mark }: VolumeRow): boolean {
   return mark === 'outdated' || mark === 'diverged';
+}
+
+/** Returns the copies of a service's data that moves and restores have replaced. */
+export function previousCopiesOf(rows: readonly VolumeRow[], service: string): VolumeRow[] {
+  const own = new Set(rows.flatMap((row) => (row.data_of.some((slot) => slot.startsWith(`${service}/`)) ? row.volume : [])));
+  return rows.filter((row) => isLeftBehind(row) && own.has(row.volume.replace(outdatedSuffix, '')));
 }
 
 function withoutSlot(source: string): string {

@@ -30,3 +30,28 @@ test('a new password of a database with data gets a warning, however the server 
       assert.deepEqual(passwordWarnings(server('app:1', runOf('a')), server('app:1', runOf('b'))), []);
     }
 });
+
+test('with a password file, only a change of the secret at its path gets a warning', () => {
+  const env = { POSTGRES_PASSWORD_FILE: '/etc/login' };
+  const withVersions = (login: string, other: string) =>
+    server('postgres:17', {
+      env,
+      secrets: [
+        { name: 'db', target: '/etc/login', version: login },
+        { name: 'root_ca', version: other },
+      ],
+    });
+  assert.equal(passwordWarnings(withVersions('a', 'a'), withVersions('b', 'a')).length, 1);
+  assert.deepEqual(passwordWarnings(withVersions('a', 'a'), withVersions('a', 'b')), []);
+});
+
+test('if the path of the password file is encrypted, a change of the only secret file gets a warning', () => {
+  const withVersion = (version: string) =>
+    server('postgres:17', {
+      secrets: [
+        { name: 'env', variables: { POSTGRES_PASSWORD_FILE: 'x' } },
+        { name: 'db', version },
+      ],
+    });
+  assert.equal(passwordWarnings(withVersion('a'), withVersion('b')).length, 1);
+});

@@ -1,5 +1,7 @@
 // Warns of a change of a password that a database image reads only when it creates its data. Pure.
 import type { Run, Service } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { secretPathOf } from '#model/secrets/secrets.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { isOfDatabase } from './records.ts';
@@ -19,14 +21,16 @@ const steps: Readonly<Record<string, (service: string) => string>> = {
     `photoncloud-ctl exec ${service} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
 };
 
-/** Returns a text that changes with the value of an environment variable. With `NAME_FILE`, that is any secret file named like a password. */
+/** Returns a text that changes with the value of an environment variable. With `NAME_FILE`, that is the secret file at its path. */
 function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | undefined {
   const valueOf = (variable: string): string | undefined =>
     env[variable] ?? secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
   if (valueOf(`${name}_FILE`) === undefined) return valueOf(name);
-  // The path itself may be encrypted.
-  const files = secrets.filter((use) => !use.env && !use.variables && /pass|pw|root/i.test(`${use.name} ${use.target}`));
-  return files.map(({ version }) => version).join();
+  const [path, files] = [env[`${name}_FILE`], secrets.filter((use) => secretPathOf(use) !== undefined)];
+  if (path !== undefined) return files.find((use) => secretPathOf(use) === normalizePath(path))?.version ?? '';
+  // The path is encrypted, as in each compose file, so it may be that of any file.
+  const likely = files.filter((use) => /pass|pw|root/i.test(`${use.name} ${use.target}`));
+  return (likely.length > 0 ? likely : files).map(({ version }) => version).join();
 }
 
 /** Returns a warning for each password that the change gives a database server whose data keeps the old one. */

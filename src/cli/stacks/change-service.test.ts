@@ -64,6 +64,16 @@ test('a domain beside a protected one is named as open, and one of the files is 
   await expect(run(context, ['domain', 'remove', 'shop-web', 'a.example.org']), 2, /was not added in the cluster/);
 });
 
+test('a refused domain is not named as open, with and without a stack', async (t) => {
+  const { context, deploy } = await stackProject(t);
+  await deploy(files(1, 'expose: [8080], x-photoncloud: { routes: [{ host: a.example.org, allow: [10.0.0.0/8] }] }'));
+  const routes = [{ host: 'bank.example.org', allow: ['10.0.0.0/8'] }];
+  await putAs(context, keyOf('demo', 'service', 'bank'), { name: 'bank', protocol: 'http', ports: { http: 80 }, routes });
+  assert.doesNotMatch(await expect(run(context, ['domain', 'add', 'shop-web', 'bank.example.org']), 2), /is open/);
+  assert.doesNotMatch(await expect(run(context, ['domain', 'add', 'bank', 'a.example.org']), 2), /is open/);
+  await expect(run(context, ['domain', 'add', 'bank', 'c.example.org']), 0, /c.example.org is open/);
+});
+
 test("overrides that a deployer has planted take neither a host name nor a database with an operator's deployment", async (t) => {
   const { context, deploy, file, service, stack } = await stackProject(t);
   await deploy(files());

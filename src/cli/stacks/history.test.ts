@@ -133,7 +133,7 @@ test('a variable of the cluster is deployed at once, survives the next deploymen
   assert.match(await deploy(web(withPassword, 2)), /Uses variables that are set in the cluster, .*: PASSWORD\n/);
   await expect(stack(['env']), 0, /^PASSWORD=swordfish's \$1$/m);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /swordfish/);
-  await expect(stack(['set-env', 'DEBUG'], { input: '1' }), 0, /DEBUG is stored, but no compose file uses it/);
+  await expect(stack(['set-env', 'DEBUG'], { input: '1' }), 0, /No compose file uses DEBUG/);
   await expect(run(context, ['get', 'stacks']), 0, /shop +3 +DEBUG,PASSWORD/);
   await expect(stack(['unset-env', 'PASSWORD']), 0, /Removes PASSWORD/);
   await expect(stack(['env']), 0, /^PASSWORD=local$/m);

@@ -14,7 +14,7 @@ import { changeStackRecord, type Content, readContent, readStackRecord } from '.
 import { redeploy, subjectOf } from './redeploy.ts';
 import { checkChange, readValid } from '#ops/store/change.ts';
 import { readOne, readRecords } from '#ops/store/read.ts';
-import type { Written } from '#ops/store/written.ts';
+import { isComplete, type Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { parse } from '#ops/write/parsers.ts';
@@ -58,7 +58,7 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   if (stack && kept && (await isInFiles(context, stack.stack, kept.content, service)))
     return yield* changeInStack(context, { record: stack, ...kept }, service, changes, options);
   const hosts = Object.keys(domains).filter((host) => domains[host]);
-  for (const message of openHostWarnings(service, hosts)) yield { type: 'warning', message };
+  const open = openHostWarnings(service, hosts).map((message) => ({ type: 'warning', message }) as const);
   if (Object.values(variables).some((value) => value !== null))
     yield { type: 'warning', message: `Every viewer can read the environment variables of ${name}. For a password, use a secret` };
   const record = changedRecord(service, changes);
@@ -76,12 +76,14 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
       'Detach that database, or attach it yourself',
     );
   if (dryRun) {
+    yield* open;
     yield { type: 'preview', preview };
     return [];
   }
   yield { type: 'planned', changes: preview.changes };
   const written = await applyRecords(context, records, consent);
   yield { type: 'written', records: written };
+  if (isComplete(written)) yield* open;
   return written;
 }
 

@@ -43,7 +43,7 @@ import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } fr
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
-import { addedByOverrides, hasAddedDatabase, type Overrides, overrideWarnings } from '#plan/stacks/overrides.ts';
+import { addedByOverrides, hasAddedDatabase, openOverrideWarnings, type Overrides, overrideWarnings } from '#plan/stacks/overrides.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { type PlannedVariables, setByDeployers } from '#plan/stacks/variables.ts';
@@ -119,6 +119,8 @@ interface StackPlan extends Pick<Provision, 'writeShared'> {
   placed: Placed;
   secrets: PlannedSecret[];
   takeover: PlannedTakeover | undefined;
+  /** Warnings that hold only once the services are written. */
+  openHosts: string[];
 }
 
 /** The records of the compose files, and what was decided about their data and the containers that they replace. */
@@ -266,7 +268,8 @@ async function* planStack(
   if (basis.type === 'rollback')
     await basis.review?.({ changes, policies: left.policies, secrets: supplied, backup: { before: read.backup, after: backup } });
   const takeover = old && takeOver && planTakeover(old, { stack, ...takeOver }, servicesOf(changes));
-  return { read, dropped, variables, converted, isStored, changes, present, placed, secrets, writeShared, takeover, left };
+  const openHosts = openOverrideWarnings(given.overrides, converted.services);
+  return { read, dropped, openHosts, variables, converted, isStored, changes, present, placed, secrets, writeShared, takeover, left };
 }
 
 /** Returns the images that the user's files build, and that stay those of an earlier build. */
@@ -366,7 +369,8 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /** Returns what `deployBundle` would change. */
 export async function* diffBundle(context: StackContext, input: DeployInput, basis: Basis): ReturnType<typeof diffStack> {
   const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, basis, true);
-  const { left, takeover } = plan;
+  const { left, openHosts, takeover } = plan;
+  for (const message of openHosts) yield { type: 'warning', message };
   const changes = input.showValues ? await withValues(context, input.stack, plan.changes, plan.secrets) : plan.changes;
   const warnings = describeLeftovers(left, input);
   if (basis.type === 'own' && Object.keys(input.bundle.built ?? {}).length > 0)
@@ -479,6 +483,7 @@ async function* writeStack(
   const written = yield* write(context, changes, grantOptionsOf(input, plan), grants);
   if (takeover && !isComplete(written)) await requestReturn(context, input.stack, 'not all records of the stack were written');
   if (!isComplete(written)) return written;
+  for (const message of plan.openHosts) yield { type: 'warning', message };
   for (const { name, run } of services)
     if (run?.publish) yield { type: 'note', message: `${name} publishes ${describePublished(run).join(', ')}` };
   const prune = input.prune === true;

@@ -71,7 +71,7 @@ export function* remarkSettings(
   for (const name of type === 'variables' ? set.filter((one) => !used.includes(one)) : [])
     yield {
       type: 'warning',
-      message: `${name} is stored, but no compose file uses it. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
+      message: `No compose file uses ${name}. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
     };
   const last = read.deployments?.find(({ origin }) => !keepsFiles(origin));
   if (type === 'files' && last?.origin.type === 'edit')

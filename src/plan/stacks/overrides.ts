@@ -54,6 +54,11 @@ export function openHostWarnings({ routes = [] }: Service, hosts: readonly strin
   return open.map((host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`);
 }
 
+/** Returns `openHostWarnings` for the hosts that the overrides add to these services. */
+export function openOverrideWarnings(overrides: Overrides, services: readonly Service[]): string[] {
+  return services.flatMap((one) => openHostWarnings(one, overridesOf(overrides, one.name).routes?.map(({ host }) => host) ?? []));
+}
+
 /** The services of a stack before a deployment, and those of its files. */
 interface Services {
   present: readonly Service[];
@@ -62,7 +67,7 @@ interface Services {
 }
 
 /**
- * Returns warnings of open hosts, and of what was given to a service that the files lack. `variables`: the names of those of the cluster.
+ * Returns warnings of what was given to a service that the files lack. `variables`: the names of those of the cluster.
  * Throws `invalid_argument` if a service with a database seems to be renamed, except in a rollback.
  */
 export function overrideWarnings(
@@ -73,8 +78,8 @@ export function overrideWarnings(
   const isMissing = (name: string): boolean => !isIn(desired, name) && !inactive.includes(name);
   const added = desired.find(({ name }) => !isIn(present, name));
   const ofOverrides = Object.entries(overrides).flatMap(([name, { databases = [], routes = [] }]) => {
-    const [service, hosts] = [desired.find((one) => one.name === name), routes.map(({ host }) => host)];
-    if (!isMissing(name)) return service ? openHostWarnings(service, hosts) : [];
+    if (!isMissing(name)) return [];
+    const hosts = routes.map(({ host }) => host);
     const [database] = databases;
     const detach = database && `photoncloud-ctl db detach ${name} --env ${database.env}`;
     if (database && added && isIn(present, name) && !isRollback)

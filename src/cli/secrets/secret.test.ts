@@ -54,9 +54,24 @@ test('a value comes from stdin, a question or a random source, and show prints i
   await expect(run(context, ['secret', 'show', 'typed']), 0, /^[0-9a-f]{48}$/);
 });
 
+test('a piped value loses one final newline, unless it is read with --from-file', async () => {
+  const context = await cluster();
+  await expect(run(context, ['secret', 'set', 'token'], { input: Buffer.from([255, 10, 13, 10]) }), 0);
+  assert.deepEqual(await run(context, ['secret', 'show', 'token']), [0, '\u00ff\n']);
+  await set(context, 'one\n');
+  assert.deepEqual(await run(context, ['secret', 'show', 'token']), [0, 'one\n']);
+});
+
+test('--basic-auth says that it has replaced all users, unless the secret is new', async () => {
+  const context = await cluster();
+  assert.doesNotMatch(await expect(set(context, 'sesame', '--basic-auth', 'anna'), 0), /only user/);
+  await expect(set(context, 'sesame', '--basic-auth', 'bert'), 0, /bert is now the only user/);
+});
+
 test('a missing or empty value is refused, and one among the arguments is not repeated', async () => {
   const context = await cluster();
-  await expect(run(context, ['secret', 'create', 'token']), 2, /value is missing/);
+  await expect(run(context, ['secret', 'create', 'token']), 2, /value is empty/);
+  await expect(run(context, ['secret', 'create', 'token'], { input: '\n' }), 2, /value is empty/);
   await expect(set(context, ''), 2, /value is empty/);
   for (const args of [['token', 'hunter2'], ['token=hunter2']])
     assert.doesNotMatch(await expect(run(context, ['secret', 'create', ...args]), 2, /argument|invalid/), /hunter2/);

@@ -72,12 +72,13 @@ export function addSecretCommands(program: Command, host: SecretHost): void {
 function addValueCommands(secrets: Command, host: SecretHost): void {
   const command = (name: string) =>
     commandOn(secrets, name)
-      .option('--from-file <file>', 'read the value from a file, or from stdin with -')
+      .option('--from-file <file>', 'read the exact bytes of a file, or of stdin with -')
       .addOption(new Option('--generate', 'use 48 random hex digits').conflicts('fromFile'))
       .addOption(
-        new Option('--basic-auth <user>', "the value is this user's password: store USER:HASH, for basic_auth of a route").conflicts(
-          'generate',
-        ),
+        new Option(
+          '--basic-auth <user>',
+          "the value is this user's password, for basic_auth of a route; replaces all users of the secret",
+        ).conflicts('generate'),
       )
       // Commander would print them.
       .allowExcessArguments();
@@ -92,6 +93,13 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
         );
         const lines = written.flatMap((one) => (one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`));
         printText(context, written, () => lines.map((line) => `${visible(line)}\n`).join(''));
+        if (
+          source.basicAuth !== undefined &&
+          written.some(({ action, error, kind }) => kind === 'secret' && action === 'updated' && !error)
+        )
+          context.terminal.err(
+            `${source.basicAuth} is now the only user of this secret. For several users, store a line USER:HASH for each, with --from-file\n`,
+          );
         printWriteErrors(context.terminal, written);
         return finishWrite(context, written, wait);
       });
@@ -121,7 +129,7 @@ async function readContent(
   const id = parseSecretId(named);
   const title = secretTitle(id);
   const refusal = (problem: string): PhotonError =>
-    new PhotonError('invalid_argument', problem, { where: title, next: 'Use --from-file FILE, --from-file - for stdin, or --generate' });
+    new PhotonError('invalid_argument', problem, { where: title, next: 'Type or pipe the value, or use --from-file FILE or --generate' });
   if (args.length > 1) throw refusal('the value must not be an argument, which other users can see');
   let value: Uint8Array;
   if (generate) value = Buffer.from(random.hex(24));
@@ -132,7 +140,14 @@ async function readContent(
     });
   else if (terminal.ask)
     value = Buffer.from(await terminal.ask(basicAuth === undefined ? `Value of ${title}: ` : `Password of ${basicAuth}: `, true));
-  else throw refusal('the value is missing');
+  // In latin1, all other bytes stay as they are.
+  else
+    value = Buffer.from(
+      Buffer.from(await stdin())
+        .toString('latin1')
+        .replace(/\r?\n$/, ''),
+      'latin1',
+    );
   // The usual cause is a failed command before a pipe, and all apps would get it.
   if (value.length === 0) throw refusal('the value is empty');
   return { ...id, value: Buffer.from(basicAuth === undefined ? value : await accountOf(basicAuth, Buffer.from(value).toString())) };

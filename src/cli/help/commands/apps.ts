@@ -122,7 +122,7 @@ export const appTexts: CommandTexts = {
   },
   'secret create': {
     summary: 'create a secret',
-    text: 'Create a secret. Without --generate or --from-file, the command asks for the value.',
+    text: 'Create a secret. Without --generate or --from-file, the command asks for the value, or reads it from a pipe and drops a final newline.',
     examples: {
       'Generate a password for a stack': 'secret create db_password --stack shop --generate',
       'Store a file': 'secret create tls_key --stack shop --from-file key.pem',
@@ -130,7 +130,7 @@ export const appTexts: CommandTexts = {
   },
   'secret set': {
     summary: 'create or change a secret, and update its services',
-    text: 'Create or change a secret, and update the services that use it. Without --generate or --from-file, the command asks for the value.',
+    text: 'Create or change a secret, and update the services that use it. Without --generate or --from-file, the command asks for the value, or reads it from a pipe and drops a final newline.',
     examples: {
       'Rotate a key': 'secret set api_key --stack shop --from-file new-key.txt --wait',
       'Set the password for a route with `basic_auth: testers`': 'secret set testers --stack staging --basic-auth anna',

@@ -173,6 +173,8 @@ export interface NewPassword extends Device {
   password?: string;
   /** A seed of 32 characters in base32, and its current code. Absent: TOTP stays as it is. False: turns it off. */
   totp?: { seed: string; code: string } | false;
+  /** With an invitation: starts no session for a browser. */
+  no_session?: boolean;
 }
 
 /** What works at this address, besides links and passwords. */

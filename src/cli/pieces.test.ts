@@ -132,7 +132,7 @@ test('settings come from flag, environment, file and default, in this order', as
   writeFileSync(empty, '');
   const bare = await resolveSettings({ config: empty, timeout: '3s' }, { HOME: dir });
   assert.deepEqual([bare.endpoints, bare.timeoutMs], [['http://127.0.0.1:2379'], 3000]);
-  assert.throws(() => clusterOf(bare), /the cluster id is missing/);
+  assert.throws(() => clusterOf(bare), /you are not logged in, and no cluster id is set/);
 });
 
 test('invalid settings are refused with their place', async () => {

@@ -201,8 +201,9 @@ async function openChosenApi(flags: GlobalFlags, host: Host) {
 }
 
 /** Throws if, after a login, a command that needs the store would act on the other cluster of a configuration file. */
-async function checkDirect(flags: GlobalFlags, { env, isDirect }: Host): Promise<void> {
-  if (!isDirect) await refuseOtherCluster(flags, env);
+async function checkDirect(given: unknown[], { env, isDirect }: Host): Promise<void> {
+  const command = given.at(-1) as Command;
+  if (!isDirect) await refuseOtherCluster(`${command.parent?.name()} ${command.name()}`, command.optsWithGlobals(), env);
 }
 
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
@@ -224,7 +225,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
   const onStore: Runner<StoreContext> =
     (run) =>
     async (...given) => {
-      await checkDirect(flagsOf(given), host);
+      await checkDirect(given, host);
       const context = await openStore(flagsOf(given), host);
       try {
         ran((await run(context, ...given)) ?? exitCodes.done);
@@ -237,7 +238,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
   const direct: Runner<DirectContext> =
     (run, storeOf) =>
     async (...given) => {
-      await checkDirect(flagsOf(given), host);
+      await checkDirect(given, host);
       return onCluster(run, storeOf)(...given);
     };
   const anywhere: Runner<Context> =

@@ -47,15 +47,18 @@ export async function ownerOf(options: LoginOptions, request: FastifyRequest): P
   return owner;
 }
 
-/** Gives a user a passkey or a password, and responds. After an invitation, that logs the user in. Throws as `Credentials.create`. */
+/** Gives a user a passkey or a password, and responds. After an invitation, that can log the user in. Throws as `Credentials.create`. */
 export async function addToAccount(
   options: LoginOptions,
   reply: FastifyReply,
   { backer, holder, spent }: Owner,
   fields: Omit<NewCredential, keyof Holder>,
+  wantsSession = true,
 ): Promise<void> {
   await options.credentials.actingFor(backer).create({ ...fields, ...holder }, spent);
-  await (spent ? reply.send(await startSession(options, reply, { ...holder, name: 'invitation' })) : reply.code(204).send());
+  await (spent && wantsSession
+    ? reply.send(await startSession(options, reply, { ...holder, name: 'invitation' }))
+    : reply.code(204).send());
 }
 
 /** Also true for a link that was cut short, so that its error speaks of an invitation. */

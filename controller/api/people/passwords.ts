@@ -134,7 +134,7 @@ async function setPassword(options: LoginOptions, request: FastifyRequest, reply
   const totp = await nextTotp(keys, owner.loginId, asked.totp, stored);
   const password = { salt: hash.salt, argon2id: hash.argon2id, known_devices: devices, ...totp };
   const fields = { type: 'password', id: owner.loginId, password } as const;
-  if (owner.spent) return addToAccount(options, reply, owner, fields);
+  if (owner.spent) return addToAccount(options, reply, owner, fields, !asked.no_session);
   const record = { ...fields, ...owner.holder, created_at: timestamp(options.clock.now()) };
   await credentials.savePassword(record, entry?.modRevision ?? 0, owner.proof);
   await reply.code(204).send();
@@ -157,7 +157,7 @@ async function nextTotp(
 }
 
 function readNewPassword({ body }: FastifyRequest): NewPassword {
-  const { password, totp } = isObject(body) ? body : {};
+  const { no_session: noSession, password, totp } = isObject(body) ? body : {};
   const { max, min } = passwordLength;
   if (password !== undefined && (typeof password !== 'string' || password.length < min || password.length > max))
     throw new PhotonError('invalid_argument', `a password must have from ${min} to ${max} characters`);
@@ -167,5 +167,5 @@ function readNewPassword({ body }: FastifyRequest): NewPassword {
       where: '$.totp',
       expected: 'a seed of 32 characters in base32 and a code, or false',
     });
-  return { password, totp } as NewPassword;
+  return { password, totp, no_session: noSession === true } as NewPassword;
 }

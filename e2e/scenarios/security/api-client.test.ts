@@ -124,6 +124,7 @@ test('the commands that user invite and token create print log a laptop in, and 
   assert.match((await run(withLink, [password, 'another'])).text, /^2 .*the passwords differ/);
   assert.match((await run(withLink, ['short', 'short'])).text, /^2 .*a password must have/);
   assert.match((await run(command, [link, password, password])).text, /^0 logged in[^]*--user lena\n/);
+  assert.equal((await run('session list', undefined, admin)).text.match(/\blena\b/g)?.length, 1, 'no session for a browser is left');
   assert.match((await run(withLink, [password, password])).text, /^1 .*this invitation was used already/);
   const personal = await run('token create --personal');
   assert.match((await run(personal.command, [personal.secret])).text, /^0 logged in/);
@@ -162,6 +163,8 @@ test('contexts are private files, and commands and completion use the current on
   await expect(0, /service\/web created/, 'apply', '-f', write('web.yaml', 'kind: Service\nname: web\nrun: {image: "web:1"}'));
   await expect(0, /^web\t/m, '__complete', '--', 'logs', 'w');
   await expect(2, /needs direct access to the store, and the context demo/, 'store', 'status');
+  await expect(2, /with ssh -A, .*photoncloud-ctl node token create/, 'node', 'add', 'root@192.0.2.1');
+  await expect(2, /first machine with ssh -A/, 'cluster', 'reconnect');
   await expect(0, /logged out/, 'logout');
   await expect(1, /you have logged out/, 'get', 'service');
   await expect(0, /web/, 'get', 'service', '--context', 'other');

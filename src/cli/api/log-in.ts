@@ -66,7 +66,7 @@ async function logInByPassword(server: Login, name: string, flags: LoginFlags, h
   const { terminal } = host;
   if (!terminal.ask)
     throw new PhotonError('invalid_argument', '--user asks for a password, and this is no terminal', {
-      next: "Create a personal token on the dashboard's page Account, and give it with --token-file or PHOTONCLOUD_TOKEN",
+      next: "A script uses an API token: give it with --token-file FILE, --token-file - for stdin, or PHOTONCLOUD_TOKEN. Create one on the dashboard's page Account, or after a login in a terminal: photoncloud-ctl token create --personal",
     });
   const password = await terminal.ask('password: ', true);
   const code = await terminal.ask('code of your authenticator app, if you have set one up: ');
@@ -90,7 +90,7 @@ async function acceptInvitation(server: Login, token: string, flags: LoginFlags,
   const password = await terminal.ask(`new password for ${visible(name)} (at least ${passwordLength.min} characters): `, true);
   if (password !== (await terminal.ask('repeat the password: ', true)))
     throw new PhotonError('invalid_argument', 'the passwords differ, so none was set', { next: 'Run the command again' });
-  const body: NewPassword = { password, device: await deviceSecret(env, server) };
+  const body: NewPassword = { password, device: await deviceSecret(env, server), no_session: true };
   await send(invited, { path: accountPaths.password, body }, flags, host);
   const again = visible(`photoncloud-ctl login ${server.urls.join()} --user ${name}`);
   terminal.err(`Your password is set. When the session has expired, log in with: ${again}\n`);

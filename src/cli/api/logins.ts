@@ -97,15 +97,23 @@ export async function chooseApi(flags: GlobalFlags, env: Environment): Promise<{
   return named(await currentContext(env));
 }
 
-/** Throws `invalid_argument` if the person has chosen an API, and has no direct access to the same cluster. */
-export async function refuseOtherCluster(flags: GlobalFlags, env: Environment): Promise<void> {
+/** How to run the commands that also need the user's SSH key, which is on the laptop. */
+const overSsh: Readonly<Record<string, string>> = {
+  'node add':
+    'Log in to a machine of the control plane with ssh -A, and run it there. Or create a join token from here, and run the printed command on the new machine: photoncloud-ctl node token create',
+  'cluster reconnect': 'Log in to the first machine with ssh -A, and run it there',
+};
+
+/** Throws `invalid_argument` if the person has chosen an API, and has no direct access to the same cluster. `command`: its words. */
+export async function refuseOtherCluster(command: string, flags: GlobalFlags, env: Environment): Promise<void> {
   const chosen = await chooseApi(flags, env);
   if (!chosen) return;
   const { cluster_id: clusterId } = (await resolveSettings(flags, env).catch(() => undefined)) ?? {};
   if ('context' in chosen && (await readLogin(env, chosen.context)).cluster_id === clusterId) return;
   const used = 'context' in chosen ? `the context ${chosen.context}` : 'PHOTONCLOUD_URL';
   throw new PhotonError('invalid_argument', `this command needs direct access to the store, and ${used} leads to an API`, {
-    next: `Run it on a machine of the control plane, or with credentials for the store: --context ${direct} --config FILE`,
+    next:
+      overSsh[command] ?? `Run it on a machine of the control plane, or with credentials for the store: --context ${direct} --config FILE`,
   });
 }
 

@@ -80,8 +80,8 @@ export function timeoutOf(flags: GlobalFlags, env: Environment): number {
 /** Returns the cluster id. It has no default, because a write to the wrong cluster is worse than an error. */
 export function clusterOf(settings: Settings): string {
   if (settings.cluster_id !== undefined) return settings.cluster_id;
-  throw new PhotonError('invalid_argument', 'the cluster id is missing', {
-    next: 'On a laptop, log in first: photoncloud-ctl login --help. Otherwise, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
+  throw new PhotonError('invalid_argument', 'you are not logged in, and no cluster id is set', {
+    next: 'Log in: photoncloud-ctl login URL. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
   });
 }
 

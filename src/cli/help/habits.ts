@@ -232,6 +232,7 @@ const optionHints: Readonly<Record<string, string>> = {
   'run -d|--detach|-p|--publish|-v|--volume|--name|--image': `To start an app, write a compose file, and run: ${programName} stack deploy STACK`,
   'delete -f|--file': `Name the records: ${programName} delete KIND ID`,
   'logs -p': 'Use --previous.',
+  'audit list --user': 'Use --actor.',
 };
 
 /** Returns a line of advice if an error of the parser is about an option that users know from elsewhere; otherwise nothing. */

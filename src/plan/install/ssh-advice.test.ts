@@ -5,10 +5,12 @@ import { sshAdvice } from './ssh-advice.ts';
 const [hostKey, denied] = ['Host key verification failed.', 'root@b: Permission denied (publickey).'];
 
 test('without an SSH agent, a refused login leads to ssh -A, and under sudo to the option that keeps the agent', () => {
-  for (const error of [hostKey, denied]) {
-    assert.match(sshAdvice('root@b', error, {}), /with ssh -A\. .*: ssh root@b$/);
-    assert.match(sshAdvice('root@b', error, { SUDO_USER: 'anna' }), /ssh -A, .*: sudo --preserve-env=SSH_AUTH_SOCK ssh root@b$/);
-  }
+  assert.match(sshAdvice('root@b', denied, {}), /with ssh -A\. .*: ssh root@b$/);
+  assert.match(sshAdvice('root@b', denied, { SUDO_USER: 'anna' }), /ssh -A, .*: sudo --preserve-env=SSH_AUTH_SOCK ssh root@b$/);
+});
+
+test('with an unknown host key, the advice begins with that key, and then names ssh -A', () => {
+  assert.match(sshAdvice('root@b', hostKey, {}), /^To check and confirm the host key.*: ssh root@b\. .*with ssh -A$/);
 });
 
 test('with an SSH agent, or if the machine is unreachable, the advice does not speak of the key', () => {

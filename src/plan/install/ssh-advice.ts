@@ -11,5 +11,6 @@ export function sshAdvice(destination: string, error: string, env: Readonly<Reco
   // After the host key, the missing key would be the next failure.
   if (env['SSH_AUTH_SOCK'] || !(isHostKey || error.includes('Permission denied'))) return check;
   const sudo = isSudo ? `, and run the command with ${keepAgent}: sudo hides your SSH agent` : '';
-  return `If your SSH key is on your laptop, log in to this machine with ssh -A${sudo}. ${check}`;
+  const forward = `If your SSH key is on your laptop, log in to this machine with ssh -A${sudo}`;
+  return isHostKey ? `${check}. ${forward}` : `${forward}. ${check}`;
 }

@@ -111,7 +111,7 @@ test('with only a login to the API, the steps of explain get a file and a row ba
   assert.equal(await inside(second, 'shop-web', 'cat /data/*.png'), 'saved\nnewer\n');
   await follow('restore-rows', postgresImage);
   assert.equal(await psql('SELECT id FROM orders ORDER BY id'), '7\n8\n');
-  assert.doesNotMatch(await second.must('docker volume ls --quiet'), /^(old|rescue.*)$/m);
+  assert.doesNotMatch(await second.must('docker volume ls --quiet'), /^(old|rescue)/m);
   for (const service of ['shop-web', 'shop-db']) {
     await ctl(`delete service ${service} --wait`);
     await ctl(`volume delete ${service} --yes`);

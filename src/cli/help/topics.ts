@@ -26,8 +26,11 @@ ${lines.replaceAll(/^/gm, '    ')}
     volumes: ["data:${path}"]
     deploy: { placement: { constraints: [node.id==node-2] } }
 volumes:
-  data: { external: true, name: old }`;
-const afterRescue = { 'Remove the stack': 'stack delete rescue --yes --wait', 'Delete the volume': 'volume delete old' };
+  data: { external: true, name: old-${service} }`;
+const afterRescue = (volume: string) => ({
+  'Remove the stack': 'stack delete rescue --yes --wait',
+  'Delete the volume': `volume delete ${volume}`,
+});
 
 export const topics: Readonly<Record<string, Topic>> = {
   'health-check': {
@@ -107,27 +110,27 @@ volumes:
   },
   'restore-files': {
     summary: 'get single files back from a backup',
-    text: 'Restore the backup into a new volume, and mount that in a temporary stack. In the compose file, replace old and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    text: 'Restore the backup into a new volume, and mount that in a temporary stack. In the compose file, replace old-files and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
     compose: rescue('files', 'image: busybox\ncommand: [sleep, 1d]\ninit: true', '/old'),
     examples: {
-      'Restore into a new volume; nothing stops': 'backup restore shop-web --as old',
+      'Restore into a new volume; nothing stops': 'backup restore shop-web --as old-files',
       'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
       'Fetch a file': 'cp rescue-files:/old/logo.png logo.png',
       'Put it back': 'cp logo.png shop-web:/data/logo.png',
-      ...afterRescue,
+      ...afterRescue('old-files'),
     },
     guides: ['restore'],
   },
   'restore-rows': {
     summary: 'get some rows of a database back from a backup',
-    text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. In the compose file, use the image and the mount path of your database, and replace old and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. In the compose file, use the image and the mount path of your database, and replace old-db and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
     compose: rescue('db', 'image: postgres:17\nhealthcheck: { test: pg_isready, interval: 2s }', '/var/lib/postgresql/data'),
     examples: {
-      'Restore into a new volume; nothing stops': 'backup restore shop-db --as old',
+      'Restore into a new volume; nothing stops': 'backup restore shop-db --as old-db',
       'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
       'Save the rows': 'exec -T rescue-db psql -U shop -c "COPY (SELECT * FROM orders WHERE id = 7) TO STDOUT" > rows',
       'Load them into the database in use': 'exec -T shop-db psql -U shop -c "COPY orders FROM STDIN" < rows',
-      ...afterRescue,
+      ...afterRescue('old-db'),
     },
     guides: ['restore'],
   },

@@ -249,7 +249,9 @@ export function takenName({ nodes, services, volumes }: ClusterTables, names: re
     ...[...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => source)),
   ]);
   const taken = names.find((name) => known.has(name));
-  return taken === undefined ? undefined : { problem: `the volume ${taken} exists, or a service uses it`, advice: 'choose another name' };
+  // A node lists its volumes once a minute.
+  const advice = 'choose another name; that of a deleted volume is free after about a minute';
+  return taken === undefined ? undefined : { problem: `the volume ${taken} exists, or a service uses it`, advice };
 }
 
 function chooseNode(

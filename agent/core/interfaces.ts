@@ -170,8 +170,8 @@ export interface FloatingNetwork {
 
 /** No call rejects. */
 export interface HostChecks {
-  /** Returns when the presented certificate expires; `none` if Caddy refused the handshake, undefined if it did not respond. */
-  expiry(listen: string, host: string): Promise<number | 'none' | undefined>;
+  /** Returns the presented certificate; `none` if Caddy refused the handshake, undefined if it did not respond. */
+  certificate(listen: string, host: string): Promise<{ expiresAtMs: number; issuer: string } | 'none' | undefined>;
   /** Resolves a host name; empty if it does not exist, undefined if the resolver does not respond. */
   addresses(host: string): Promise<string[] | undefined>;
 }

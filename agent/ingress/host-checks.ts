@@ -3,17 +3,20 @@ import { lookup } from 'node:dns/promises';
 import { connect } from 'node:tls';
 import type { HostChecks } from '#agent/core/interfaces.ts';
 import { installPorts } from '#model/install/installation.ts';
+import { issuerName } from '#plan/ingress/node/tls-report.ts';
 
 const timeoutMs = 5000;
 
 export const hostChecks: HostChecks = {
-  expiry: (listen, host) =>
+  certificate: (listen, host) =>
     new Promise((resolve) => {
       const address = listen.replace(/:\d+$|[[\]]/g, '') || '127.0.0.1';
       const servername = host.replace('*', 'photoncloud-check');
       const socket = connect({ host: address, port: installPorts.secureRoutes, servername, rejectUnauthorized: false, timeout: timeoutMs });
       socket.once('secureConnect', () => {
-        resolve(socket.getPeerX509Certificate()?.validToDate.getTime() || 'none');
+        const presented = socket.getPeerX509Certificate();
+        const expiresAtMs = presented?.validToDate.getTime();
+        resolve(expiresAtMs ? { expiresAtMs, issuer: issuerName(presented?.issuer) } : 'none');
         socket.destroy();
       });
       socket.once('timeout', () => socket.destroy());

@@ -89,13 +89,20 @@ export class TlsReports implements Part {
 
   async #check(listen: string, last: HostReport, failure: string | undefined, isOrdered: boolean): Promise<HostReport> {
     const { host } = last;
-    const expiry = await this.#options.hosts.expiry(listen, host);
-    const expiresAt = expiry === undefined ? last.expires_at : expiry === 'none' ? undefined : timestamp(expiry);
+    const seen = await this.#options.hosts.certificate(listen, host);
+    const [expiresAt, issuer] =
+      seen === undefined ? [last.expires_at, last.issuer] : seen === 'none' ? [] : [timestamp(seen.expiresAtMs), seen.issuer];
     // The line about the success may have left the end of the log.
     const isRenewed = isOrdered && failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '');
     const problem = isRenewed ? undefined : failure;
     const addresses = isOrdered && problem !== undefined ? await this.#otherAddresses(host) : undefined;
-    return { host, ...(expiresAt && { expires_at: expiresAt }), ...(problem && { problem }), ...(addresses && { addresses }) };
+    return {
+      host,
+      ...(expiresAt && { expires_at: expiresAt }),
+      ...(issuer && { issuer }),
+      ...(problem && { problem }),
+      ...(addresses && { addresses }),
+    };
   }
 
   async #otherAddresses(host: string): Promise<string[] | undefined> {

@@ -140,6 +140,7 @@ test('basic_auth follows the versions of its secret, whose hashes are in no reco
     return node?.conditions?.find(({ details, type }) => type === 'accounts_unusable' && String(details?.['problem']).includes('line 1'));
   });
   assert.equal(reported.details?.['host'], 'wiki.example');
+  assert.match((await cluster.ctl(['why', 'wiki-web'])).stdout, /answers\s+503,\s+because\s+basic_auth/);
   const { stdout: records } = await cluster.etcdctl(['get', '--prefix', '']);
   assert.ok(records.includes('wiki.example'));
   const everything = [records, ...[...cluster.agents, ...cluster.controllers].map(({ program }) => program.log())].join();

@@ -42,7 +42,7 @@ test('each ingress node gets its own certificate, although every challenge arriv
   assert.deepEqual(new Set(rows.map(({ host, node_id: node }) => `${host} ${node}`)), passedOn);
   const serials = await Promise.all(cluster.agents.map(({ ip }) => servedSerial(ip, 'shop.example', acme.root)));
   assert.equal(new Set(serials).size, 3);
-  assert.match((await cluster.ctl(['tls', 'list'])).stdout, /^shop\.example +node-2 +acme +valid +in 89d/m);
+  assert.match((await cluster.ctl(['tls', 'list'])).stdout, /^shop\.example +node-2 +acme +valid +in 89d +Pebble /m);
   assert.equal((await call(plain(0), 'shop.example')).status, 308);
   for (const host of ['a.shop.example', 'plain.example']) assert.equal((await call(plain(0), host)).status, 200, `${host} stays on HTTP`);
   assert.deepEqual(new Set(acme.ordered()), new Set(['shop.example']));

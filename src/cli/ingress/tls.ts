@@ -8,15 +8,18 @@ import type { TableRow } from '#cli/output/table.ts';
 export function addTlsCommands(program: Command): void {
   const tls = program.command('tls');
   tls.command('list').run(async (context) => {
-    const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'];
+    const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'ISSUER', 'PROBLEM'];
     printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
   });
   tls.command('root').run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 
-function cellsOf({ expires_at: expiresAt, host, node_id: node, problems, state, tls }: HostCertificate, nowMs: number): TableRow {
+function cellsOf(
+  { expires_at: expiresAt, host, issuer = '', node_id: node, problems, state, tls }: HostCertificate,
+  nowMs: number,
+): TableRow {
   const problem =
     state === 'http_only' ? 'caddy.listen of the node has no port 443' : state === 'pending' ? '' : (problems[0]?.message ?? '');
   const shownState = state === 'expired' || state === 'failed' ? ({ text: state, tone: 'bad' } as const) : state;
-  return [host, node, tls, shownState, expiresAt === undefined ? '' : untilOf(expiresAt, nowMs), problem];
+  return [host, node, tls, shownState, expiresAt === undefined ? '' : untilOf(expiresAt, nowMs), issuer, problem];
 }

@@ -11,27 +11,28 @@ import { waitServices } from '#ops/apps/wait/services.ts';
 import { waitDeployed } from '#ops/stacks/deploy.ts';
 import { planChanges } from '#ops/write/write.ts';
 
-const service = (name: string, host = 'shop.example') => ({
+const service = (name: string, host = 'shop.example', options: object = {}) => ({
   name,
   protocol: 'http',
   ports: { http: 80 },
   run: { image: 'x' },
-  routes: [{ host }],
+  routes: [{ host, ...options }],
 });
 
-async function ready(context: TestContext, name: string, host?: string): Promise<number> {
-  const written = await putAs(context, keyOf('demo', 'service', name), service(name, host));
+async function ready(context: TestContext, name: string, host?: string, options?: object): Promise<number> {
+  const written = await putAs(context, keyOf('demo', 'service', name), service(name, host, options));
   const status = { observed_mod_revision: written, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', name), status);
   return written;
 }
 
 /** A live ingress node. Its table has the route, and its Caddy runs revision `applied` of the table. */
-async function serve(context: TestContext, applied: number, more: object = {}): Promise<void> {
+async function serve(context: TestContext, applied: number, more: object = {}, options: object = {}): Promise<void> {
   const route = { id: 'r', host: 'shop.example', path: '/', service: 'a', upstream_addr: '10.0.0.1:1', created_revision: 1 };
   const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
-  await putAs(context, keyOf('demo', 'liveness', 'n1'), liveness);
-  await putAs(context, keyOf('demo', 'ingress', 'n1'), { revision: 2, listen: [], routes: [route] });
+  const lease = await context.store.leaseGrant(3600);
+  await context.store.transact([], [{ type: 'put', key: keyOf('demo', 'liveness', 'n1'), value: JSON.stringify(liveness), lease }]);
+  await putAs(context, keyOf('demo', 'ingress', 'n1'), { revision: 2, listen: [], routes: [{ ...route, ...options }] });
   await putAs(context, keyOf('demo', 'node', 'n1'), {
     node_id: 'n1',
     ip: '10.0.0.1',
@@ -128,4 +129,48 @@ test('if the routes of a service do not fit, the wait fails', async () => {
   await putAs(context, keyOf('demo', 'service-status', 'a'), status);
   assert.equal(await wait(context, 'a', written), 1);
   assert.match(context.printed.out, /a gets no new or changed routes: its routes take 2 KiB/);
+});
+
+test('a route whose accounts are unusable is not done, and why names it, even if the node names another route first', async () => {
+  const [context, options] = [testContext(), { basic_auth: 'users' }];
+  const written = await ready(context, 'a', undefined, options);
+  const report = (host: string, others: string[]) => {
+    const reason = explain('accounts_unusable', { host, path: '/', secret: 'secret/users', problem: 'it has no user', others });
+    return serve(context, 2, { conditions: [{ type: reason.reason, ...reason, since: '2026-12-01T00:00:00Z' }] }, options);
+  };
+  const faults = async () =>
+    (await context.ops.explainSubject({ subject: 'a' })).blocked.filter((one) => one.reason === 'accounts_unusable');
+  for (const [host, others] of [
+    ['shop.example', []],
+    ['other.example', ['r']],
+  ] as const) {
+    await report(host, [...others]);
+    assert.equal(await wait(context, 'a', written), 3);
+    assert.match((await faults())[0]?.message ?? '', /^shop\.example\/ answers 503.*it has no user$/);
+  }
+  assert.match(context.printed.err, /^to fix it: .*--basic-auth USER/m);
+  await report('other.example', []);
+  assert.deepEqual([await wait(context, 'a', written), await faults()], [0, []]);
+});
+
+test('a route whose own certificate is unusable is not done, and that of another host does not count', async () => {
+  const context = testContext();
+  const written = await ready(context, 'a');
+  const report = (host: string) =>
+    serve(context, 2, { caddy: { listen: [':443'], features: [], unusable_certificates: [{ host, problem: 'it has no key' }] } });
+  await report('shop.example');
+  assert.equal(await wait(context, 'a', written), 3);
+  assert.match(context.printed.out, /shop\.example lacks its current certificate: it has no key$/m);
+  await report('other.example');
+  assert.equal(await wait(context, 'a', written), 0);
+});
+
+test("why names a fault of the Caddy that has the service's route", async () => {
+  const context = testContext();
+  await ready(context, 'a');
+  await ready(context, 'b', 'other.example');
+  await serve(context, 1, { conditions: [{ type: 'caddy_off', ...explain('caddy_off'), since: '2026-12-01T00:00:00Z' }] });
+  const isNamed = async (subject: string) =>
+    (await context.ops.explainSubject({ subject })).blocked.some((one) => one.reason === 'caddy_off');
+  assert.deepEqual([await isNamed('a'), await isNamed('b')], [true, false]);
 });

@@ -90,6 +90,16 @@ test('another --host names the route that it removes, and the wait says why a se
   assert.equal(await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), { state: 'deploying' }), 3);
   assert.match(context.printed.err, /removes the route for a\.example\.org/);
   assert.match(context.printed.out, /deploying; shop-web: \w+: it needs a GPU/);
+
+  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, blocked: [] });
+  const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
+  const route = { id: 'r', host: 'b.example.org', path: '/', service: 'shop-web', upstream_addr: '10.0.0.1:1', created_revision: 1 };
+  const caddy = { listen: [':443'], features: [], unusable_certificates: [{ host: route.host, problem: 'it has no key' }] };
+  await putAs(context, keyOf('demo', 'liveness', 'edge'), liveness);
+  await putAs(context, keyOf('demo', 'ingress', 'edge'), { revision: 1, listen: [], routes: [route] });
+  await putAs(context, keyOf('demo', 'node', 'edge'), { node_id: 'edge', ip: '10.0.0.9', roles: ['ingress'], caddy });
+  assert.equal(await answered(() => ctl(context, 'stack', 'resume', 'shop', '--wait=5s'), { state: 'deploying' }), 3);
+  assert.match(context.printed.out, /deploying; shop-web: https_unusable: .*it has no key/);
 });
 
 test('stack resume --wait does not print the log of an earlier build while the next one has not begun', async (t) => {

@@ -4634,6 +4634,20 @@ export interface NodeCaddy {
    * @maxItems 16
    */
   features: CaddyFeature[];
+  /**
+   * The hosts whose own certificate it cannot use, or that lack their internal one. `--wait` reads it.
+   *
+   * @maxItems 64
+   *
+   * Items: One host.
+   */
+  unusable_certificates?: {
+    host: Hostname;
+    /**
+     * Why.
+     */
+    problem: string;
+  }[];
 }
 /**
  * What an ingress node reports while routes have `.local` names.
@@ -7817,6 +7831,10 @@ export interface TlsReport {
      * RFC 3339 date and time with zone.
      */
     expires_at?: string;
+    /**
+     * The organization and the common name of that certificate's issuer.
+     */
+    issuer?: string;
     /**
      * Why the last attempt to get a certificate failed.
      */

@@ -83,8 +83,9 @@ export const ingressReasons = {
   ),
   routed: row({}, () => 'its routes are removed before its instances end', 'nothing: the controller continues by itself'),
   invalid_ingress: row({ problem: 'text' }, ({ problem }) => problem, 'delete the ingress record: the controller writes it again'),
+  /** `others`: the ids of further routes of the node that answer 503 for such a reason. */
   accounts_unusable: row(
-    { host: 'text', path: 'text', secret: 'text', problem: 'text' },
+    { host: 'text', path: 'text', secret: 'text', problem: 'text', others: 'texts?' },
     ({ host, path, secret, problem }) => `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
     'set a user and a password: photoncloud-ctl secret set NAME --stack STACK --basic-auth USER. If it has those, check that a controller runs',
   ),

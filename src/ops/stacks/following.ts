@@ -10,6 +10,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { gitSecret, gitSecretKinds } from '#model/secrets/secrets.ts';
 import { isCommitId, parseGitUrl, webhookPath } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
+import { routePrefixes } from '#ops/apps/wait/routes-served.ts';
 import { describeObstacle } from '#ops/apps/wait/services.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -335,7 +336,7 @@ export async function* waitCommit(
     const [obstacle] = (changed ?? []).flatMap((service) => describeObstacle(clusterId, mirror, service) ?? []);
     return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };
-  const ofServices = (['service', 'service-status', 'instance'] as const).map((kind) => prefixOf(clusterId, kind));
+  const ofServices = [prefixOf(clusterId, 'instance'), ...routePrefixes(clusterId)];
   const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...ofServices];
   let result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched }, timeoutMs);
   // The controller waits only for the changed services: the others are no reason to roll back.

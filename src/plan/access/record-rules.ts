@@ -207,10 +207,11 @@ function isOwn(scope: StackScope): (one: { service: string }) => boolean {
 
 /** Hides the parts of a node's record that belong to other stacks, including images: the id of a pushed image is enough to run it. */
 function redactNode(scope: StackScope, node: t.Node): t.Node {
-  const { images, local_names: names, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
+  const { caddy, images, local_names: names, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
   const used = new Set(scope.services().map(({ run }) => run?.image));
   return {
     ...node,
+    ...(caddy?.unusable_certificates && { caddy: { ...caddy, unusable_certificates: caddy.unusable_certificates.filter(hasHost(scope)) } }),
     ...(images && { images: images.filter((id) => used.has(id)) }),
     ...(names?.hosts && {
       local_names: { ...names, hosts: Object.fromEntries(Object.entries(names.hosts).filter(([host]) => hasHost(scope)({ host }))) },

@@ -37,7 +37,7 @@ export const networkTexts: CommandTexts = {
   },
   'tls list': {
     summary: 'list each domain, and when its certificate expires',
-    text: 'List each host name on each ingress node, with the state and the expiry of its certificate.',
+    text: 'List each host name on each ingress node, with the state, the expiry and the issuer of its certificate.',
     examples: { 'See whether a domain has HTTPS': 'tls list' },
   },
   'tls root': {

@@ -1,6 +1,6 @@
 // Checks whether the routes of a service are served, for --wait.
-// Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service; reports failed
-// if no node has the role ingress, because waiting does not change that.
+// Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service, with their
+// passwords and own certificates; reports failed if no node has the role ingress, because waiting does not change that.
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
@@ -9,8 +9,9 @@ import type { Claim } from '#plan/ingress/cluster/claim.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
 import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { explain } from '#model/explain/reasons.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
+import { accountsFault, certificateFault } from '#plan/explain/why/route-faults.ts';
 import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
@@ -20,6 +21,25 @@ import { parseRecord } from '#model/validation/parse-entry.ts';
 /** Returns the store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
   return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
+}
+
+/** Returns the live ingress nodes with their tables. */
+function ingressOf(clusterId: string, mirror: Mirror): { node: Node; table: IngressTable }[] {
+  return mirroredEntries(clusterId, mirror, 'ingress').flatMap(({ key, record: table }) => {
+    const id = key.slice(prefixOf(clusterId, 'ingress').length);
+    const lives = mirror.get(keyOf(clusterId, 'liveness', id)) !== undefined;
+    const node = mirroredEntry(clusterId, mirror, 'node', id)?.record;
+    return lives && node ? [{ node, table }] : [];
+  });
+}
+
+/** Returns why a node fails the requests of a service's routes. It may be outdated by a new secret, so it does not end a wait. */
+export function routeFault(clusterId: string, mirror: Mirror, service: string): (Explained & { node: string }) | undefined {
+  for (const { node, table } of ingressOf(clusterId, mirror)) {
+    const fault = accountsFault(service, node, table) ?? certificateFault(service, node, table);
+    if (fault) return { ...fault, node: node.node_id };
+  }
+  return undefined;
 }
 
 /** Adds the state of a service's routes to the progress of its instances. `leaving`: services whose HTTP routes it will get later. */
@@ -49,18 +69,15 @@ export function routeChecker(
     // A policy may follow its service.
     const refused = conditions?.find(({ reason }) => reason === 'auth_refused');
     if (refused) return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
-    const ingress = mirroredEntries(clusterId, mirror, 'ingress').flatMap(({ key, record: table }) => {
-      const id = key.slice(prefixOf(clusterId, 'ingress').length);
-      const lives = mirror.get(keyOf(clusterId, 'liveness', id)) !== undefined;
-      const node = mirroredEntry(clusterId, mirror, 'node', id)?.record;
-      return lives && node ? [{ node, table }] : [];
-    });
+    const ingress = ingressOf(clusterId, mirror);
     const serving = ingress.map(({ node }) => node);
     const streams = streamStates(own.record, serving, conditions);
     const taken = streams.refused.find(({ type }) => type === 'route_conflict');
     if (taken) return { state: 'failed', text: `has no route: ${taken.message}`, advice: adviceOn(taken.type, { edit }) };
     const ownClaims = claims.filter((claim) => claim.service === service);
-    const missing = missingRoute(ownClaims, ingress) ?? missingStream(streams);
+    const fault = routeFault(clusterId, mirror, service);
+    const failing = fault && { text: fault.message, advice: adviceOn(fault.reason, { node: fault.node }, fault.details) };
+    const missing = missingRoute(ownClaims, ingress) ?? missingStream(streams) ?? failing;
     if (!missing) return progress;
     // An unreadable record may have the role.
     const mayServe = [...mirror.entries(prefixOf(clusterId, 'node'))].some((kv) => {

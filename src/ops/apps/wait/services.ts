@@ -21,7 +21,7 @@ import {
 } from '#plan/apps/rollouts/progress.ts';
 import { scheduleProgress } from '#plan/jobs/progress.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
-import { routeChecker, routePrefixes } from './routes-served.ts';
+import { routeChecker, routeFault, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 
 /**
@@ -68,10 +68,11 @@ function withSchedule(clusterId: string, mirror: Mirror, name: string, progress:
   return scheduleProgress(entry, status, instances);
 }
 
-/** Says what keeps a service from becoming ready; undefined if its status names nothing, or is outdated. */
+/** Says what keeps a service from becoming ready; undefined if its current status and the ingress nodes name nothing. */
 export function describeObstacle(clusterId: string, mirror: Mirror, name: string): string | undefined {
   const { instances, service = Infinity, status } = observe(clusterId, mirror, name);
-  const [first] = status && status.observed_mod_revision >= service ? obstaclesOf(name, status, instances) : [];
+  const [first = routeFault(clusterId, mirror, name)] =
+    status && status.observed_mod_revision >= service ? obstaclesOf(name, status, instances) : [];
   return first && `${name}: ${first.reason}: ${first.message}`;
 }
 

@@ -51,6 +51,8 @@ import { type RoutedAddress, routingProblems } from '#plan/network/addresses/rou
 import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sidecars.ts';
 import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { accountsProblem } from '#plan/ingress/node/basic-auth.ts';
+import { secureAddress } from '#plan/ingress/node/https.ts';
+import { unusableCertificates } from '#plan/ingress/node/route-secrets.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { floatingReport, keepalivedProblem } from '#plan/ingress/node/keepalived.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
@@ -451,7 +453,7 @@ export function nodeReport(
   const conditions = mergeConditions(before.conditions ?? [], now, () => true).slice(0, mostConditions);
   const moved = movedAddress(facts.address);
   const applied = appliedNow(snapshot, before.ingress_revision);
-  const caddy = caddyNow(snapshot.caddy, before.caddy);
+  const caddy = caddyNow(snapshot, before.caddy);
   const streams = servedStreams(snapshot, before.streams);
   const floating = floatingReport(snapshot, before.floating);
   const trusted = trustedHere(snapshot) ?? before.trusted_cas;
@@ -490,9 +492,16 @@ function appliedNow(snapshot: NodeSnapshot, before: number | undefined): number 
   return appliedRevision(snapshot) ?? (table ? before : undefined);
 }
 
-function caddyNow(caddy: NodeSnapshot['caddy'], before: NodeReport['caddy']): NodeReport['caddy'] {
+function caddyNow(snapshot: NodeSnapshot, before: NodeReport['caddy']): NodeReport['caddy'] {
+  const { caddy } = snapshot;
   if (!caddy.table || caddy.mode === 'off') return undefined;
-  return caddy.running.known
-    ? { listen: caddyAddressesOf(caddy.table, caddy).slice(0, 16), features: [...(caddy.features ?? [])] }
-    : before;
+  if (!caddy.running.known) return before;
+  const listen = caddyAddressesOf(caddy.table, caddy);
+  // In one report with `ingress_revision`, so that a wait never sees the routes without their faults.
+  const unusable = secureAddress(listen) ? unusableCertificates(snapshot, caddy.table) : [];
+  return {
+    listen: listen.slice(0, 16),
+    features: [...(caddy.features ?? [])],
+    ...(unusable.length > 0 && { unusable_certificates: unusable }),
+  };
 }

@@ -11,6 +11,7 @@ export interface HostCertificate extends Pick<NonNullable<IngressTable['https']>
   /** `unknown`: the node has no agent now. `http_only`: its Caddy does not listen on port 443. */
   state: 'valid' | 'expired' | 'pending' | 'failed' | 'http_only' | 'unknown';
   expires_at?: string;
+  issuer?: string;
   problems: Explained[];
 }
 
@@ -26,7 +27,13 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
     const seen = new Map(report?.hosts.map((one) => [one.host, one]));
     return (table?.https?.hosts ?? []).map(({ host, tls }): HostCertificate => {
       const one = seen.get(host) ?? { host };
-      const row = { host, tls, node_id: node, ...(one.expires_at && { expires_at: one.expires_at }) };
+      const row = {
+        host,
+        tls,
+        node_id: node,
+        ...(one.expires_at && { expires_at: one.expires_at }),
+        ...(one.issuer && { issuer: one.issuer }),
+      };
       if (!liveness.has(node)) return { ...row, state: 'unknown', problems: [] };
       return report?.is_http_only ? { ...row, state: 'http_only', problems: [] } : { ...row, ...stateOf(one, tls, own, nowMs) };
     });

@@ -4,7 +4,7 @@ import { machineUseOf } from '#model/apps/machine-use.ts';
 import { listed } from '#model/core/phrases.ts';
 import { runOf } from '#model/apps/run.ts';
 import { scheduleOf, serviceKindOf } from '#model/jobs/defaults.ts';
-import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { Event, JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { leftNodesOf } from '#plan/core/cluster/status.ts';
@@ -16,6 +16,7 @@ import { ignoredLimits } from '#plan/apps/instances/engine-limits.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
+import { routeProblems } from '#model/ingress/routes.ts';
 import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './prediction.ts';
@@ -41,6 +42,7 @@ import {
   whenDependenciesAre,
   type Why,
 } from './parts.ts';
+import { accountsFault } from './route-faults.ts';
 import { streamStates } from './streams.ts';
 
 const mostInstances = 8;
@@ -101,7 +103,7 @@ function blockModule(why: Why, service: Service): void {
     why.block(`service ${service.name}`, { reason: 'no_node', message }, { advice: enableDriver });
 }
 
-/** Adds where TCP and UDP routes listen and `.local` names are announced, and what prevents that on a node. */
+/** Adds where TCP and UDP routes listen and `.local` names are announced, and what keeps a node from serving any route. */
 function explainRoutes(why: Why, service: Service, status: ServiceStatus | undefined): void {
   const { liveness, nodes } = why.tables;
   const all = recordsOf(nodes);
@@ -110,10 +112,20 @@ function explainRoutes(why: Why, service: Service, status: ServiceStatus | undef
   if (served.length > 0) why.answer.actual.push(`listens at ${served.join(', ')}`);
   for (const { node = 'NODE', reason } of missing)
     why.block(`routes of ${service.name}`, reason, { about: { node, edit: editCommand('node', node) } });
+  for (const node of alive) blockIngress(why, service.name, node);
   const { announced, problems } = localNameStates(status?.hosts?.names ?? [], all, liveness);
   why.answer.actual.push(...announced, ...(status?.hosts?.names ?? []).flatMap((host) => wildcardNote(host) ?? []));
   for (const problem of problems) why.block(`routes of ${service.name}`, problem);
   if (service.routes?.length) explainFloating(why);
+}
+
+/** Adds the faults that a node reports about the HTTP routes of a service, or about its whole Caddy. */
+function blockIngress(why: Why, name: string, node: Node): void {
+  const table = why.tables.ingress.get(node.node_id)?.record;
+  if (!table?.routes.some(({ service }) => service === name)) return;
+  const ofCaddy = node.conditions?.filter(({ reason }) => routeProblems.has(reason) || reason === 'caddy_too_old') ?? [];
+  for (const fault of [ofCaddy, accountsFault(name, node, table) ?? []].flat())
+    why.block(`routes of ${name} on ${node.node_id}`, fault, { about: { node: node.node_id } });
 }
 
 /** Adds nodes that may not have a certificate of the service: it runs there, but all its calls fail. */

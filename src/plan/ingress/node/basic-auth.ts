@@ -53,20 +53,19 @@ export function passwordChecks(table: IngressTable, { running, secrets }: Accoun
   };
 }
 
-/** Returns why the first route without usable accounts responds 503: only one, so that a deployer cannot displace other conditions. */
+/**
+ * Returns why the first route without usable accounts responds 503, with the ids of the others: only one reason, so that a deployer cannot
+ * displace other conditions.
+ */
 export function accountsProblem(caddy: CaddySnapshot): Reason<'accounts_unusable'> | undefined {
   if (!caddy.table || !caddy.running.known) return undefined;
   const checkFor = passwordChecks(caddy.table, caddy);
-  for (const route of caddy.table.routes) {
+  const [first, ...rest] = caddy.table.routes.flatMap((route) => {
     const check = checkFor(route);
-    if (!check || 'handler' in check) continue;
-    const { basic_auth: name = '', host, path, stack } = route;
-    return reasonOf('accounts_unusable', {
-      host,
-      path,
-      secret: secretTitle({ scope: secretScopeOf(stack), name }),
-      problem: check.problem,
-    });
-  }
-  return undefined;
+    return check && 'problem' in check ? { ...route, problem: check.problem } : [];
+  });
+  if (!first) return undefined;
+  const { basic_auth: name = '', host, path, problem, stack } = first;
+  const others = rest.length > 0 ? rest.map(({ id }) => id) : undefined;
+  return reasonOf('accounts_unusable', { host, path, secret: secretTitle({ scope: secretScopeOf(stack), name }), problem, others });
 }

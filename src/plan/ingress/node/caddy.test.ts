@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { IngressTable } from '#model/core/generated.ts';
+import { accountsProblem } from './basic-auth.ts';
 import { planCaddy, desiredServer } from './caddy.ts';
 import type { CaddySnapshot, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { applied, nodeState } from '#plan/loops/node/testing/fixtures.ts';
-import { certificateProblem, internalVersion, planRouteSecrets, type RouteCertificate } from './route-secrets.ts';
+import { certificateProblem, internalVersion, planRouteSecrets, type RouteCertificate, unusableCertificates } from './route-secrets.ts';
 import { keptSecrets } from '#plan/apps/instances/secrets.ts';
 
 const hosts = ['shop.com', '*.shop.com', 'shop.internal', '10.0.0.1', 'intranet'];
@@ -129,4 +130,21 @@ test('a challenge for the dashboard reaches only control-plane machines, and wit
     routes.flatMap((route) => (JSON.stringify(route).includes(host) && JSON.stringify(route).match(/192[\d.:]+/g)) || []);
   assert.deepEqual(dialed('shop.com'), ['192.0.2.2:80', '192.0.2.3:80']);
   assert.deepEqual(dialed('cloud.com'), ['192.0.2.2:80']);
+});
+
+test('an own certificate for other names is reported as unusable', () => {
+  const unusableWith = (name: string) =>
+    unusableCertificates(serving({ listen: secure, table: withSecret, secrets: cached({ names: [name] }) }), withSecret);
+  assert.deepEqual(unusableWith('other.com'), [{ host: wiki.host, problem: 'secret/shop/cert is for other names' }]);
+  assert.deepEqual(unusableWith(wiki.host), []);
+});
+
+test('the first route without usable accounts does not hide the others', () => {
+  const routes = table.routes.slice(0, 3).map((route, at) => ({ ...route, stack: 'shop', basic_auth: at === 1 ? 'good' : 'bad' }));
+  const secrets = new Map([
+    ['shop/bad', 'sesame'],
+    ['shop/good', `anna:$2b$04$${'a'.repeat(53)}`],
+  ]);
+  const { details } = accountsProblem(serving({ table: { ...table, routes }, secrets }).caddy) ?? assert.fail();
+  assert.deepEqual([details.host, details.others], ['shop.com', ['shop.internal']]);
 });

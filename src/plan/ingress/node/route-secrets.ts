@@ -4,6 +4,7 @@
 import type { IngressTable } from '#model/core/generated.ts';
 import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { shortProblem } from './tls-report.ts';
 
 export type SecuredHost = NonNullable<IngressTable['https']>['hosts'][number];
 
@@ -136,4 +137,18 @@ export function certificateProblem({ caddy, waits }: NodeSnapshot, host: Secured
   if (displaced) return `${title} is not from a trusted CA, and also names ${displaced}, which has tls acme`;
   const isNamed = [host.host, host.host.replace(/^[^.]+/, '*')].some((name) => cached.names.includes(name));
   return isNamed ? undefined : `${title} is for other names`;
+}
+
+const mostUnusable = 64;
+
+/** Returns the hosts whose own certificate is unusable, or whose first internal one could not be issued. */
+export function unusableCertificates(snapshot: NodeSnapshot, table: IngressTable): { host: string; problem: string }[] {
+  const { caddy } = snapshot;
+  // An external Caddy may have certificates of its own for private names.
+  const hosts = loadedHosts(table).filter((one) => one.secret ?? (caddy.mode === 'managed' && !cachedCertificate(caddy, one)));
+  const found = hosts.flatMap((one) => {
+    const problem = shortProblem(certificateProblem(snapshot, one));
+    return problem ? { host: one.host, problem } : [];
+  });
+  return found.slice(0, mostUnusable);
 }

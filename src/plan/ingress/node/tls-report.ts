@@ -10,6 +10,12 @@ const mostHosts = 2000;
 /** Truncates a problem to the length that a report has room for. */
 export const shortProblem = (problem: string | undefined): string | undefined => problem?.slice(0, 400);
 
+/** Returns the organization and the common name in the lines of a distinguished name, such as `Let's Encrypt R11`. */
+export function issuerName(lines = ''): string {
+  const parts = ['O', 'CN'].flatMap((field) => new RegExp(`^${field}=(.+)$`, 'm').exec(lines)?.[1] ?? []);
+  return parts.join(' ').replaceAll('\\,', ',').slice(0, 100).toWellFormed();
+}
+
 /** Reads the result of each host's last order from Caddy's log: the CA's reason, or undefined after a success. */
 export function orderResults(log: string): Map<string, string | undefined> {
   const results = new Map<string, string | undefined>();

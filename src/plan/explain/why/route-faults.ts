@@ -1,0 +1,27 @@
+// Says why an ingress node that runs the routes of a service still fails their requests. Pure.
+// Guarantees: a fault of another service's route is never that of this service.
+import type { IngressTable, Node } from '#model/core/generated.ts';
+import { explain, type Explained, readReason } from '#model/explain/reasons.ts';
+import { secretScopeOf, secretTitle } from '#model/secrets/secrets.ts';
+
+/** Returns why a route of the service cannot check passwords on a node. */
+export function accountsFault(service: string, { conditions }: Node, { routes }: IngressTable): Explained | undefined {
+  const condition = conditions?.find(({ type }) => type === 'accounts_unusable');
+  const reason = condition && readReason(condition.type, condition.details);
+  if (reason?.code !== 'accounts_unusable') return undefined;
+  const { others = [], ...first } = reason.details;
+  for (const { basic_auth: name, host, id, path, service: owner, stack } of routes) {
+    if (owner !== service || name === undefined) continue;
+    const secret = secretTitle({ scope: secretScopeOf(stack), name });
+    const isFirst = host === first.host && path === first.path;
+    const problem = secret === first.secret ? first.problem : 'its lines are not USER:HASH, or the node lacks it';
+    if (isFirst || others.includes(id)) return explain('accounts_unusable', { host, path, secret, problem });
+  }
+  return undefined;
+}
+
+/** Returns why a host of the service lacks its own or its internal certificate on a node. */
+export function certificateFault(service: string, { caddy }: Node, { routes }: IngressTable): Explained | undefined {
+  const found = caddy?.unusable_certificates?.find(({ host }) => routes.some((one) => one.service === service && one.host === host));
+  return found && explain('https_unusable', found);
+}

@@ -223,6 +223,8 @@ const noNamespaces = 'There are no namespaces: the service web of the stack shop
 /** By the command, or `*` for all, and an option that it lacks. */
 const optionHints: Readonly<Record<string, string>> = {
   '* -n|--namespace|-A|--all-namespaces': noNamespaces,
+  // The parser suggests only options that the help lists.
+  '* --endpoint': 'Did you mean --endpoints?',
   'stack deploy -d|--detach': 'Omit it: the command waits only with --wait.',
   'stack deploy --remove-orphans': 'Use --prune.',
   'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} registry login HOST --user NAME`,

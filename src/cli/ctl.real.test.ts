@@ -475,8 +475,9 @@ describe('records', () => {
     const node = await ctl.run(['delete', 'node', 'n1']);
     assert.equal(node.code, 2);
     assert.match(node.err, /the node has 1 instance\. The node does not respond.*photoncloud-ctl node delete n1 --force/);
-    const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'a', boot_id: 'a', version: '2.0.0' };
-    await etcd.etcdctl('put', ctl.key('liveness', 'n1'), JSON.stringify(liveness));
+    const liveness = { session: 'a', agent_uid: 'a', machine_id: 'a', boot_id: 'a', version: '2.0.0' };
+    const [, lease] = (await etcd.etcdctl('lease', 'grant', '600')).split(' ');
+    await etcd.etcdctl('put', `--lease=${lease}`, ctl.key('liveness', 'n1'), JSON.stringify(liveness));
     assert.match((await ctl.run(['delete', 'node', 'n1'])).err, /the node has 1 instance.*node drain n1/);
     await etcd.etcdctl('del', ctl.key('liveness', 'n1'));
     assert.equal((await ctl.run(['delete', 'assignment', 'n1/a/a-0'])).code, 2);

@@ -43,6 +43,14 @@ function terminal(signal: AbortSignal): Terminal {
   };
 }
 
+/** Reads standard input to its end. Refuses a terminal that `ask` cannot use: it would wait without a prompt, and echo a secret. */
+async function readStdin(): Promise<Buffer> {
+  if (!isatty(0) || isatty(2)) return buffer(process.stdin);
+  throw new PhotonError('invalid_argument', 'cannot ask for the input: standard error is not a terminal', {
+    next: 'Pipe the input into the command, or do not redirect its standard error',
+  });
+}
+
 const streams = {
   // Only commands that need it may open it.
   get stdin() {
@@ -82,8 +90,15 @@ await runMain({
   ...(process.argv[2] === 'dev' ? { hasChildren: true } : { graceMs: process.argv.includes('run') ? 30_000 : 2000 }),
   run: async (signal) => {
     try {
-      const stdin = () => buffer(process.stdin);
-      const host = { env: process.env, stdin, terminal: terminal(signal), streams, operator: operator(), signal, become: becomeOurs };
+      const host = {
+        env: process.env,
+        stdin: readStdin,
+        terminal: terminal(signal),
+        streams,
+        operator: operator(),
+        signal,
+        become: becomeOurs,
+      };
       return await runCommand({ args: process.argv.slice(2), ...host });
     } finally {
       await flush();

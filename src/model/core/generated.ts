@@ -4635,7 +4635,7 @@ export interface NodeCaddy {
    */
   features: CaddyFeature[];
   /**
-   * The hosts whose own certificate it cannot use, or that lack their internal one. `--wait` reads it.
+   * The hosts for which it has no usable own or internal certificate. `--wait` reads it.
    *
    * @maxItems 64
    *

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { IngressTable } from '#model/core/generated.ts';
 import { accountsProblem } from './basic-auth.ts';
-import { planCaddy, desiredServer } from './caddy.ts';
+import { desiredPems, desiredServer, planCaddy } from './caddy.ts';
 import type { CaddySnapshot, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { applied, nodeState } from '#plan/loops/node/testing/fixtures.ts';
 import { certificateProblem, internalVersion, planRouteSecrets, type RouteCertificate, unusableCertificates } from './route-secrets.ts';
@@ -132,11 +132,24 @@ test('a challenge for the dashboard reaches only control-plane machines, and wit
   assert.deepEqual(dialed('cloud.com'), ['192.0.2.2:80']);
 });
 
-test('an own certificate for other names is reported as unusable', () => {
-  const unusableWith = (name: string) =>
-    unusableCertificates(serving({ listen: secure, table: withSecret, secrets: cached({ names: [name] }) }), withSecret);
-  assert.deepEqual(unusableWith('other.com'), [{ host: wiki.host, problem: 'secret/shop/cert is for other names' }]);
-  assert.deepEqual(unusableWith(wiki.host), []);
+const unusableOf = (snapshot: NodeSnapshot) => unusableCertificates(snapshot, withSecret, desiredPems(withSecret, snapshot.caddy));
+
+test('a host is reported until it has a certificate with its name', () => {
+  const unusableWith = (secrets: Map<string, string>) => unusableOf(serving({ listen: secure, table: withSecret, secrets }));
+  assert.deepEqual(unusableWith(new Map()), [{ host: wiki.host, problem: 'it has not arrived yet' }]);
+  assert.deepEqual(unusableWith(cached({ names: ['other.com'] })), [{ host: wiki.host, problem: 'secret/shop/cert is for other names' }]);
+  assert.deepEqual(unusableWith(cached()), []);
+});
+
+test('a host is not reported while its previous certificate serves: after a failed renewal, or a restart of the agent', () => {
+  const first = serving({ listen: secure, table: withSecret, secrets: cached() });
+  const done = applied(first, writeOf(first) ?? assert.fail());
+  const waits = new Map([
+    ['route-secret/shop/tls:cert', { remainingMs: 1, code: 'invalid_argument', message: 'it has no key', failures: 1 }],
+  ]);
+  assert.equal(certificateProblem({ ...done, waits }, wiki), 'secret/shop/cert: it has no key');
+  assert.deepEqual(unusableOf({ ...done, waits }), []);
+  assert.deepEqual(unusableOf({ ...done, caddy: { ...done.caddy, secrets: new Map() } }), []);
 });
 
 test('the first route without usable accounts does not hide the others', () => {

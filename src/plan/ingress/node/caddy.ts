@@ -57,7 +57,8 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
   };
 }
 
-function desiredPems(table: IngressTable, caddy: Serving): LoadedPem[] {
+/** Returns the certificates that Caddy should have loaded. */
+export function desiredPems(table: IngressTable, caddy: Serving): LoadedPem[] {
   const loaded = caddy.running?.known ? at(caddy.running.value, 'apps/tls/certificates/load_pem') : undefined;
   return loadedPems(table, caddy, (loaded ?? []) as LoadedPem[]);
 }

@@ -125,6 +125,10 @@ export function loadedPems(table: IngressTable, caddy: Pick<CaddySnapshot, 'secr
   return [...pems.values()];
 }
 
+function isFor({ names }: RouteCertificate, { host }: SecuredHost): boolean {
+  return [host, host.replace(/^[^.]+/, '*')].some((name) => names.includes(name));
+}
+
 /** Returns why a host with `tls: internal` or `secret` lacks its current certificate. */
 export function certificateProblem({ caddy, waits }: NodeSnapshot, host: SecuredHost): string | undefined {
   if (caddy.mode !== 'managed') return `tls ${host.tls} needs a managed Caddy`;
@@ -135,20 +139,30 @@ export function certificateProblem({ caddy, waits }: NodeSnapshot, host: Secured
   if (!cached || !caddy.table) return undefined;
   const displaced = displacedBy(cached, caddy.table);
   if (displaced) return `${title} is not from a trusted CA, and also names ${displaced}, which has tls acme`;
-  const isNamed = [host.host, host.host.replace(/^[^.]+/, '*')].some((name) => cached.names.includes(name));
-  return isNamed ? undefined : `${title} is for other names`;
+  return isFor(cached, host) ? undefined : `${title} is for other names`;
 }
 
 const mostUnusable = 64;
 
-/** Returns the hosts whose own certificate is unusable, or whose first internal one could not be issued. */
-export function unusableCertificates(snapshot: NodeSnapshot, table: IngressTable): { host: string; problem: string }[] {
+/**
+ * Returns the hosts that lack an own or internal certificate with their name. `pems`: what Caddy loads. A failed renewal does not count:
+ * the previous certificate still serves, and a deployment could not repair it.
+ */
+export function unusableCertificates(
+  snapshot: NodeSnapshot,
+  table: IngressTable,
+  pems: readonly LoadedPem[],
+): { host: string; problem: string }[] {
   const { caddy } = snapshot;
-  // An external Caddy may have certificates of its own for private names.
-  const hosts = loadedHosts(table).filter((one) => one.secret ?? (caddy.mode === 'managed' && !cachedCertificate(caddy, one)));
-  const found = hosts.flatMap((one) => {
-    const problem = shortProblem(certificateProblem(snapshot, one));
-    return problem ? { host: one.host, problem } : [];
-  });
-  return found.slice(0, mostUnusable);
+  const tags = new Set(pems.flatMap((pem) => pem.tags));
+  const isUsable = (one: SecuredHost): boolean => {
+    // An external Caddy may have certificates of its own for private names.
+    if (caddy.mode !== 'managed') return !one.secret;
+    const cached = cachedCertificate(caddy, one);
+    return tags.has(secretKey(certificateId(one))) && (!cached || isFor(cached, one));
+  };
+  return loadedHosts(table)
+    .filter((one) => !isUsable(one))
+    .slice(0, mostUnusable)
+    .map((one) => ({ host: one.host, problem: shortProblem(certificateProblem(snapshot, one)) ?? 'it has not arrived yet' }));
 }

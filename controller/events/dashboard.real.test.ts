@@ -88,7 +88,7 @@ test('recent changes show a whole crash loop, a reboot, and a deployment that di
     return { kind: 'instance', id: `docs-${hours}`, service: 'docs', ...crash, mark: 'crash' } as const;
   });
   const reboot = markEvent({ kind: 'node', id: 'n1', ...explain('rebooted', { how: 'unexpected' }), ...times }, 'n1', undefined);
-  const killed = { number: 2, created_at: night, created_by: 'bob', origin: { type: 'edit' }, state: 'applying' } as const;
+  const killed = { number: 2, created_at: night, created_by: 'bob', origin: { type: 'edit' }, state: 'writing' } as const;
   const events = [...crashes, reboot, ...deploymentEvents({ stack: 'wiki', deployments: [killed] }, Date.now())];
   await api.eventLog.add(events.map((event) => ({ key: event.id, event })));
   await page.goto(api.url());

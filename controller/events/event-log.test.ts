@@ -129,7 +129,7 @@ test('a viewer of a stack reads only its events, even of a deleted service, and 
 test('notable events name the authors of deployments and of changes, and show a deployment once', async (t) => {
   const { context, list, now, report, run, until } = await bed(t);
   const origin = { type: 'commit', commit: 'a'.repeat(40) };
-  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'applied', services: ['shop-web'] }];
+  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
   await report('shop-web', 'caddy_unreachable_over');
   await report('', 'agent_started', { kind: 'node', id: 'node-1', service: undefined });
@@ -157,7 +157,7 @@ test('notable events name the authors of deployments and of changes, and show a 
 test('the secret with the environment variables of a stack is not called a secret, and a rollback is called a rollback', async (t) => {
   const { context, list, now, run, until } = await bed(t);
   const origin = { type: 'variables', rolled_back: 'shop-web' };
-  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'applied', services: ['shop-web'] }];
+  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
   const variable = [{ path: '$.run.secrets[0].version' }, { path: '$.run.secrets[0].variables.THEME' }];
   const acts = [
@@ -188,13 +188,13 @@ test('a deployment is listed once, with its latest outcome, even if its command 
     putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments: [{ ...deployment, state }] });
   const listed = async () => (await list()).map(({ count, mark, reason }) => `${reason} ${mark} ${count}`);
   await run(async () => {
-    await write('applying');
+    await write('writing');
     await clock.advance(1000);
     assert.deepEqual(await listed(), []);
     await until('the end of its claim', async () => (await listed()).length > 0);
   });
   assert.deepEqual(await listed(), ['deployment_incomplete failed_deployment 1']);
-  await run(() => write('applied'));
+  await run(() => write('written'));
   assert.deepEqual(await listed(), ['deployed deployment 1']);
   await run(() => write('failed'));
   assert.deepEqual(await listed(), ['deployed deployment 1'], 'the next deployment sets this state, for a failure at any time');
@@ -204,7 +204,7 @@ test('a deployment fails with its own rollout and stays so, but not with an earl
   const { clock, context, list, now, run } = await bed(t);
   const deployments: object[] = [];
   const deploy = (fields: object = { changed_specs: { 'shop-web': { to: 'a'.repeat(16) } } }) => {
-    const known = { created_by: 'anna', origin: { type: 'files' }, state: 'applied', services: ['shop-web'] };
+    const known = { created_by: 'anna', origin: { type: 'files' }, state: 'written', services: ['shop-web'] };
     deployments.unshift({ number: deployments.length + 1, created_at: now(), ...known, ...fields });
     return putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
   };

@@ -334,7 +334,7 @@ test('a variable that is set during a bad rollout neither prevents the rollback 
   const uses = 'command: ["${COLOR:-red}"]';
   await push('web:2', uses);
   await attemptOf(git.push(url, composeOf('slow', uses)), ['deploying']);
-  await until(async () => (await history())[0]?.state === 'applied' && (await image()) === 'slow');
+  await until(async () => (await history())[0]?.state === 'written' && (await image()) === 'slow');
   await collect(ops.setStackVariables(admin, { stack, setVariables: { COLOR: 'blue' } }));
   assert.deepEqual([(await push('bad', uses)).state, await image()], ['failed', 'web:2']);
   assert.deepEqual((await readRecord(api, 'stack', [stack]))?.variables?.names, ['COLOR']);
@@ -443,7 +443,7 @@ test('a leader that is killed before any one of its writes is continued by the n
       await clock.advance(61_000);
       const { message, state } = await attemptOf(commit);
       assert.deepEqual([state, await image()], isGood ? ['deployed', `web:${writes + 2}`] : ['failed', before], `${writes}: ${message}`);
-      assert.equal((await history())[0]?.state, 'applied');
+      assert.equal((await history())[0]?.state, 'written');
     }
     for (const state of ['fetching', 'building', 'deploying', ...(isGood ? [] : ['restoring'])]) assert.ok(states.has(state), state);
   }

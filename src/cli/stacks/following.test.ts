@@ -80,7 +80,7 @@ test("a deployed commit warns of a cron job's failed run, and the status marks a
 test('another --host names the route that it removes, and the wait says why a service is not ready', async () => {
   const { answered, context } = await bed();
   await answered(() => ctl(context, ...from, '--host', 'a.example.org'), { state: 'deployed' });
-  const deployment = { number: 1, created_at: since, created_by: 'git/shop', origin: { type: 'commit' }, state: 'applied' };
+  const deployment = { number: 1, created_at: since, created_by: 'git/shop', origin: { type: 'commit' }, state: 'written' };
   const deployments = [{ ...deployment, services: ['shop-web'] }];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { ...(await readRecord(context, 'stack', ['shop'])), deployments });
   await putAs(context, keyOf('demo', 'service', 'shop-web'), { name: 'shop-web', protocol: 'http', ports: { http: 80 } });

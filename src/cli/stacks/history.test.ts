@@ -263,7 +263,7 @@ test('no deployment begins while another writes, and one that was killed blocks 
   await deploy({});
   assert.deepEqual(
     (await record())?.deployments?.map(({ state }) => state),
-    ['applied', 'incomplete', 'applied'],
+    ['written', 'incomplete', 'written'],
   );
 });
 
@@ -277,7 +277,7 @@ test('a deployment counts as written, even if the first write of that state fail
   };
   write(web('', 2));
   await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
-  assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['applied', 3]);
+  assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['written', 3]);
 });
 
 test('diff shows compose files and plain files, and of passwords only which have changed', async (t) => {

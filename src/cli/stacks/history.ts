@@ -11,6 +11,9 @@ import { ageOf } from '#cli/output/columns.ts';
 import { printResult, printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { composeOptions } from './compose.ts';
 
+/** The stored values describe the records, and are a part of the format. */
+const stateWords = { written: 'applied', writing: 'applying', incomplete: 'incomplete', failed: 'failed' };
+
 /** Adds these commands below `stack`. */
 export function addStackHistory(stacks: Command, env: Environment): void {
   stacks.command('history <stack>').run(async (context, stack) => {
@@ -18,7 +21,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
       String(one.number),
       ageOf(one.created_at, context.clock.now()),
       one.created_by,
-      `${one.state}${one.version === undefined ? ', not kept' : ''}`,
+      `${stateWords[one.state]}${one.version === undefined ? ', not kept' : ''}`,
       one.description,
       listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
     ]);

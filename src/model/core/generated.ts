@@ -7625,9 +7625,9 @@ export interface Deployment {
   created_by: string;
   origin: DeploymentOrigin;
   /**
-   * `applying`: no other deployment may begin. `applied`: all records were written; the services may not be ready yet. `incomplete`: not all records were written. `failed`: a service that it changed had failed when the next deployment began.
+   * `writing`: no other deployment may begin. `written`: all records were written; the services may not be ready yet. `incomplete`: not all records were written. `failed`: a service that it changed had failed when the next deployment began.
    */
-  state: 'applying' | 'applied' | 'incomplete' | 'failed';
+  state: 'writing' | 'written' | 'incomplete' | 'failed';
   /**
    * Version of a secret: a keyed hash of its scope, name and value.
    */

@@ -101,7 +101,7 @@ export async function* asDeployment(
     if (deployment && claimed.source?.git?.paused)
       yield { type: 'warning', message: `New commits are not deployed until you run: photoncloud-ctl stack resume ${read.stack}` };
     const written = yield* write();
-    if (isComplete(written)) state = 'applied';
+    if (isComplete(written)) state = 'written';
     return written;
   } finally {
     const ended = (record: Stack) => ({
@@ -125,7 +125,7 @@ function hasChanges({ changes, deleted = [], dropped = [], files, origin, read }
   if (deleted.length > 0 || changes.some(({ verdict }) => verdict !== 'unchanged')) return true;
   if (!files) return false;
   return (
-    !(latest?.state === 'applied' || latest?.state === 'failed') ||
+    !(latest?.state === 'written' || latest?.state === 'failed') ||
     (version ?? latest.version) !== latest.version ||
     (origin.commit ?? latest.origin.commit) !== latest.origin.commit ||
     dropped.some(({ name }) => !droppedOf(read).includes(name)) ||
@@ -176,7 +176,7 @@ async function describe(context: OpContext, claim: Claim, version?: string): Pro
     created_at: timestamp(context.clock.now()),
     created_by: context.operator,
     origin,
-    state: 'applying',
+    state: 'writing',
     ...(version !== undefined && { version }),
     ...(services.length > 0 && { services }),
     ...(dropped.length > 0 && { dropped: dropped.map(({ name }) => name) }),
@@ -190,8 +190,8 @@ async function describe(context: OpContext, claim: Claim, version?: string): Pro
 /** Returns the deployments, with the state that the latest one has by now. */
 export async function withOutcome(context: OpContext, { deployments = [] }: Stack): Promise<Deployment[]> {
   const [latest, ...older] = deployments;
-  if (latest?.state === 'applying' && !isWriting(latest, context.clock.now())) return [{ ...latest, state: 'incomplete' }, ...older];
-  if (latest?.state !== 'applied') return deployments;
+  if (latest?.state === 'writing' && !isWriting(latest, context.clock.now())) return [{ ...latest, state: 'incomplete' }, ...older];
+  if (latest?.state !== 'written') return deployments;
   const { services: names = [] } = deployments.find(({ services }) => services) ?? {};
   const changed = (await listKind(context, 'service')).filter((found) => {
     const service = recordIn(found);

@@ -31,7 +31,7 @@ test('a record that could name an image and is unreadable makes the answer unkno
 test('the newest built images of each stack stay for a rollback, and no stack takes the room of another', () => {
   const cluster = new ModelCluster();
   const idOf = (number: number): string => `sha256:${String(number).padStart(64, '0')}`;
-  const deployment = { created_at: '2026-12-01T00:00:00Z', created_by: 'ada', origin: { type: 'commit' }, state: 'applied' } as const;
+  const deployment = { created_at: '2026-12-01T00:00:00Z', created_by: 'ada', origin: { type: 'commit' }, state: 'written' } as const;
   const put = (stack: string, images: string[][]): void =>
     cluster.put('stack', { stack, deployments: images.map((ids, at) => ({ ...deployment, number: 20 - at, built_images: ids })) }, stack);
   put('greedy', [Array.from({ length: 300 }, (_, at) => idOf(100 + at))]);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Deployment } from '#model/core/generated.ts';
 import { imagesAfter, keptOf, rollbackTarget } from './deployments.ts';
 
-const common = { created_at: '2026-12-01T00:00:00Z', created_by: 'anna', origin: { type: 'files' }, state: 'applied' } as const;
+const common = { created_at: '2026-12-01T00:00:00Z', created_by: 'anna', origin: { type: 'files' }, state: 'written' } as const;
 
 /** Takes the oldest first. By default, each has other files, and changes a service. */
 const historyOf = (...all: Partial<Deployment>[]): Deployment[] =>

@@ -13,11 +13,11 @@ export const longestWriteMs = 60_000;
 
 /** Checks whether a deployment still keeps others from beginning. Its time is from the clock of another machine. */
 export function isWriting({ created_at: at, state }: Deployment, nowMs: number): boolean {
-  return state === 'applying' && Math.abs(nowMs - (parseTimestamp(at) ?? 0)) < longestWriteMs;
+  return state === 'writing' && Math.abs(nowMs - (parseTimestamp(at) ?? 0)) < longestWriteMs;
 }
 
 /** Checks whether a deployment has written all of its records. */
-export const isWhole = ({ state }: Deployment): boolean => state !== 'applying' && state !== 'incomplete';
+export const isWhole = ({ state }: Deployment): boolean => state !== 'writing' && state !== 'incomplete';
 
 /** Returns the deployments that are kept, newest first. */
 export function keptOf(all: readonly Deployment[]): Deployment[] {
@@ -83,7 +83,7 @@ export function rollbackTarget(deployments: readonly Deployment[]): Deployment |
   const at = lastChangeAt(deployments);
   if (at < 0) return undefined;
   const { rolled_back: service, type } = deployments[at]?.origin ?? {};
-  return type === 'rollback' || service ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'applied');
+  return type === 'rollback' || service ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'written');
 }
 
 /** Checks whether only variables have changed services since a deployment. */
@@ -99,7 +99,7 @@ export function imagesAfter(deployments: readonly Deployment[], number: number):
 
 /** Checks whether the last files that were deployed completely are those of a commit. */
 export function isFromCommit({ deployments = [] }: Stack): boolean {
-  const complete = deployments.filter(({ state }) => state === 'applied' || state === 'failed');
+  const complete = deployments.filter(({ state }) => state === 'written' || state === 'failed');
   return complete.find(({ origin: { type } }) => ['files', 'template', 'commit'].includes(type))?.origin.type === 'commit';
 }
 

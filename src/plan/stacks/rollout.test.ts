@@ -15,7 +15,7 @@ const restoring = { failure: { commit, deployment: 2, message: 'it crashes', sin
 /** `history`: oldest first. The first deployment has become ready. */
 function stepOf(history: Partial<Deployment>[], status: Partial<StackStatus> = {}, more: Partial<GitSource> = {}, afterMs = 120_000) {
   const deployments = history
-    .map((one, at) => ({ number: at + 1, created_at: since, created_by: 'git/shop', state: 'applied', ...one }) as Deployment)
+    .map((one, at) => ({ number: at + 1, created_at: since, created_by: 'git/shop', state: 'written', ...one }) as Deployment)
     .reverse();
   const record = { stack: 'shop', deployments, source: { git: { url: 'https://git.example/shop', ref: 'main', request: 'r', ...more } } };
   return rolloutStep({ record, revision: 1, status: { stack: 'shop', restore_to: 1, ...status } }, startMs + afterMs);
@@ -33,7 +33,7 @@ test('a wait has the services of all commits that are not ready yet, and a deadl
 });
 
 test('a commit that was written in part fails unless its attempt will complete it in time', () => {
-  const history = [good, { ...bad, state: 'applying' as const }];
+  const history = [good, { ...bad, state: 'writing' as const }];
   const status = { attempt: { commit, request: 'r', since, state: 'building' as const } };
   const paused = { paused: { by: 'anna', at: since, cause: 'pause' as const } };
   const steps = [

@@ -15,7 +15,7 @@ import type { OfStack } from './stack.ts';
 
 type Deployment = ResultOf<'stackHistory'>[number];
 
-const tones = { applying: 'busy', incomplete: 'bad', failed: 'bad' } as const;
+const tones = { writing: 'busy', incomplete: 'bad', failed: 'bad' } as const;
 const mostServices = 10;
 
 export default function Deployments({ stack, record }: OfStack) {
@@ -57,7 +57,7 @@ function Row(props: RowProps) {
           <Time at={deployment.created_at} /> by{' '}
           {printable(origin.author ? `${origin.author} (${deployment.created_by})` : deployment.created_by)}
         </span>
-        {state !== 'applied' && <Status tone={tones[state]}>{wordsOf(state)}</Status>}
+        {state !== 'written' && <Status tone={tones[state]}>{wordsOf(state)}</Status>}
         {later.length === 0 && <Status tone="idle">Current</Status>}
       </div>
       <p>{printable(deployment.description.replace(/^./, (first) => first.toUpperCase()))}</p>

@@ -159,12 +159,12 @@ export class NodeReports implements Part {
       ...namedVolumesOf(assignment),
       ...((unit.known && unit.value?.imageVolumes) || []),
     ]);
-    // The agent never creates a volume of which a copy is expected. Its name would offer a missing copy for `volume bind`.
-    const expected = work.flatMap(({ assignment }) => Object.keys(assignment.copies ?? {}));
+    // Until a container mounts it, an expected copy may be missing. Its name would then offer that copy for `volume bind`.
+    const expected = work.flatMap(({ assignment, unit }) => (unit.known && unit.value ? [] : Object.keys(assignment.copies ?? {})));
     const coming = assigned.filter((name) => !expected.includes(name));
     // A service must not wait for such a copy, nor be advised to start on it.
     const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
-    const [last, basis] = [this.#volumes, [epoch, [...new Set(assigned)].sort(), stale]];
+    const [last, basis] = [this.#volumes, [epoch, [...new Set(coming)].sort(), stale]];
     if (last && sameJson(last.basis, basis) && clock.monotonic() - last.atMs < volumesEveryMs) return last.listed;
     const listed = await new Promise<Listed>((resolve) => {
       const keepLast = (): void => resolve(last?.listed ?? {});

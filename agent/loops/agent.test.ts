@@ -44,6 +44,16 @@ test('a node reports a volume that it is about to create, but no missing one of 
     assert.deepEqual((await bed.node()).volumes, ['new']);
   }));
 
+test('a node reports an expected volume as soon as its container mounts it', () =>
+  withBed(async (bed) => {
+    await bed.cluster('node-1');
+    const run: Run = { image: 'example/app:1', volumes: [{ source: 'data', target: '/data' }] };
+    await bed.assign('web-0', { run, copies: { data: 'first' } });
+    bed.run();
+    await bed.untilState('web-0', 'ready');
+    assert.deepEqual((await bed.node()).volumes, ['data']);
+  }));
+
 test('an app gets its environment', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');

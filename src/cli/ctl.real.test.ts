@@ -76,6 +76,11 @@ class Ctl {
     return child;
   }
 
+  /** Runs in a shell on a pseudo-terminal. */
+  startOnTerminal(line: string): ChildProcess {
+    return spawn('script', ['--quiet', '--command', `'${process.execPath}' '${main}' ${line}`, '/dev/null'], { env: this.#env() });
+  }
+
   /** Runs in a separate process. */
   async process(args: string[], { input = '', env }: RunOptions = {}): Promise<Output> {
     const child = this.start(args, env);
@@ -161,6 +166,13 @@ describe('init', () => {
       env: { PATH: process.env['PATH'], HOME: dir },
     });
     assert.equal((JSON.parse((await collect(child)).out) as Record<string, unknown>)['uid'], meta['uid']);
+  });
+
+  test('a secret is not read from a terminal on which the command cannot ask for it', async () => {
+    const ctl = new Ctl();
+    await ctl.init();
+    const { out } = await collect(ctl.startOnTerminal('secret set password 2>&1 | cat'));
+    assert.match(out, /cannot ask for the input: standard error is not a terminal/);
   });
 
   test('two simultaneous inits create one cluster, and the refused one leaves no CA behind', async () => {

@@ -8,11 +8,10 @@ import { slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
-import { printPreviousData } from '#cli/output/previous-data.ts';
+import { printPreviousData, readingAdvice } from '#cli/output/previous-data.ts';
 import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
-const forFiles = 'To copy files from it, see: photoncloud-ctl explain restore-files\n';
 const forRows = 'For rows of a database: photoncloud-ctl explain restore-rows\n';
 
 export function addRestoreCommand(group: Command): void {
@@ -48,7 +47,7 @@ export function addRestoreCommand(group: Command): void {
       const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
       if (code !== exitCodes.done || printsData(context)) return code;
       if (as === undefined) await printPreviousData(context, started.service);
-      else context.terminal.out(started.is_database ? forFiles + forRows : forFiles);
+      else context.terminal.out(started.is_database ? readingAdvice + forRows : readingAdvice);
       return code;
     });
 }

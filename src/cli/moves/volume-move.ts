@@ -93,7 +93,7 @@ function addCopyCommands(volume: Command): void {
     .run(async (context, name, as, { node }) => {
       const started = await context.ops.copyVolume({ name, as, node });
       const mount = `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}`;
-      printText(context, started, () => `${mount}\n${readingAdvice(as, node)}`);
+      printText(context, started, () => `${mount}\n${readingAdvice}`);
       return showWait(context, context.ops.waitMove({ move: started.id }), 0);
     });
 }

@@ -4,11 +4,8 @@ import type { Context } from '#cli/core/context.ts';
 import { visible } from '#platform/terminal.ts';
 import { printsData } from './result.ts';
 
-/** Returns the lines that say how to get data out of a volume that no service mounts. */
-export function readingAdvice(volume: string, node: string): string {
-  return `To find its files, run on ${node}: sudo docker volume inspect ${visible(volume)}
-To copy data from it into the app, see: photoncloud-ctl backup restore --help\n`;
-}
+/** Says how to get data out of a volume that no service mounts. */
+export const readingAdvice = 'To copy files from it, see: photoncloud-ctl explain restore-files\n';
 
 /** Prints the copies that restores and moves of a service have left, and the nodes that may have more. */
 export async function printPreviousData(context: Context, service: string): Promise<void> {
@@ -23,6 +20,6 @@ export async function printPreviousData(context: Context, service: string): Prom
   });
   const last = copies.findLast(({ volume }) => !volume.startsWith('/'));
   if (copies.length > 0) out(`Previous data is kept in:\n${copies.map((row) => `  ${visible(row.volume)} on ${row.node_id}\n`).join('')}`);
-  if (last) out(readingAdvice(last.volume, last.node_id));
+  if (last) out(`To read it, copy it into a new volume: photoncloud-ctl volume copy ${visible(last.volume)} NAME --node ${last.node_id}\n`);
   for (const { node_id: node, problem } of unanswered) err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
 }

@@ -2,6 +2,7 @@
 // Guarantees: no later change of the service changes the result, even one that precedes the controller's first plan.
 // Callers must: write no instance for which `awaitsDecision` holds, as its revision shows which service the operator saw.
 import { desiredOf } from '#model/apps/defaults.ts';
+import { compareTexts } from '#model/core/compare.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, ServiceInstance } from '#model/core/generated.ts';
 import { reservedService } from '#model/network/rules.ts';
@@ -21,9 +22,9 @@ export function decideRegistrations(context: PlanContext, name: string): boolean
   const service = services.get(name);
   if (!service) return false;
   const before = context.actions.length;
-  for (const entry of instances.get(name)?.values() ?? []) {
+  const byHand = [...(instances.get(name)?.values() ?? [])].filter(({ record }) => record.revision === undefined);
+  for (const entry of byHand.sort((a, b) => compareTexts(a.key, b.key))) {
     const { key, record } = entry;
-    if (record.revision !== undefined) continue;
     const assignment = assignments.get(name)?.get(context.key('assignment', record.node_id, name, record.instance_id));
     if (!awaitsDecision(record, assignment?.record)) continue;
     const granted = isMeant(service, entry) ? grantedByRegistering(service.record) : 'none';

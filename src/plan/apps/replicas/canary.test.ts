@@ -164,6 +164,26 @@ test('a lost status does not promote the canaries', () => {
   assert.deepEqual([web.images, web.rollout?.state], ['v1 v2', 'paused']);
 });
 
+test('a replica whose record is unreadable or missing does not promote the next revision', () => {
+  for (const text of ['[]', undefined]) {
+    const web = new Web({ replicas: 1 });
+    const key = web.key('instance', 'web', web.idsOf('v1')[0] ?? '');
+    if (text === undefined) web.delete(key);
+    else web.putText(key, text);
+    web.deploy('v2');
+    assert.equal(web.rollout?.canary?.instances, 1);
+  }
+});
+
+test('a third revision waits for its promotion although the service is stopped', () => {
+  const web = new Web({ replicas: 1 });
+  web.deploy('v2');
+  web.edit({ replicas: 0 });
+  web.wait(60);
+  web.edit({ replicas: 1, run: { image: 'v3' } });
+  assert.deepEqual([web.images, web.rollout?.state], ['v1 v3', 'paused']);
+});
+
 test('no canary starts beside an instance that writes to the volumes of its image', () => {
   const web = new Web({ replicas: 1, run: { image: 'v1', image_volumes: 'web' } });
   for (const one of web.instances('web')) web.put('instance', { ...one, container_id: 'c1', has_image_volumes: true });

@@ -98,6 +98,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     revisions: tables.revisions.get(service.name),
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
     running: revisionsOf(running),
+    mayHaveOld: found.broken.length > 0 || [...found.instances, ...found.orphans].some(({ record }) => record.revision !== revision),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,
     isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubset === undefined,

@@ -52,6 +52,8 @@ export interface RolloutInput {
   isBroken: (revision: string) => boolean;
   /** Revisions of the instances that are not ending, most frequent first. */
   running: readonly string[];
+  /** Whether an instance of another revision exists, even a lost one, or one whose record is missing or unreadable. */
+  mayHaveOld: boolean;
   /** Until when draining instances may delay the first instance of a new revision, by the wall clock. */
   heldUpUntilMs: number;
   nowMs: number;
@@ -129,8 +131,9 @@ function hasBegunReplicas({ revisions, running }: RolloutInput, { from_revision:
 function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {
   const { nowMs, revision } = input;
   const from = previous === revision || leavesDatabase(input, previous) ? undefined : previous;
-  // Without an old instance, a canary would have nothing to run beside.
-  const canary = needsPromotion(input, from) && input.running.some((one) => one !== revision) && { canary: { instances: 0 } };
+  // Without an old instance, a canary would have nothing to run beside. The loss of the last one must not promote a revision.
+  const hasOld = input.mayHaveOld || input.status?.record.rollout?.canary !== undefined;
+  const canary = needsPromotion(input, from) && hasOld && { canary: { instances: 0 } };
   const common = { revision, ...(from !== undefined && { from_revision: from }), since: timestamp(nowMs), ...canary };
   return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
 }

@@ -261,9 +261,12 @@ function actPartly(cluster: ModelCluster, order: number, skip: number): void {
   const shuffled = actions
     .map((action, at) => ({ action, rank: (Math.imul(at + 1, order + 7) ^ order) >>> 3 }))
     .sort((a, b) => a.rank - b.rank);
+  // A node has failed once its grace has ended, even if the write that records this comes last.
+  const nodes = actions.flatMap(({ kind, writes }) => (kind === 'node_update' ? writes.map(({ record }) => record as Node) : []));
+  const failing = new Set(nodes.flatMap(({ node_id: id, state }) => (state === 'failed' ? id : [])));
   for (const [at, { action }] of shuffled.entries()) {
     if (skip > 0 && at % skip === skip - 1) continue;
-    checked(cluster, action);
+    checked(cluster, action, failing);
   }
 }
 
@@ -296,8 +299,8 @@ function isDead(cluster: ModelCluster, instance: ServiceInstance): boolean {
   return !cluster.tables.liveness.has(instance.node_id) && (cluster.node(instance.node_id)?.state ?? 'failed') === 'failed';
 }
 
-function countsOf(cluster: ModelCluster, service: string): Counts {
-  const all = cluster.instances(service);
+function countsOf(cluster: ModelCluster, service: string, failing: ReadonlySet<string>): Counts {
+  const all = cluster.instances(service).filter(({ node_id: id }) => !failing.has(id));
   const existing = all.filter((instance) => instance.state !== 'gone' && !isDead(cluster, instance)).length;
   const ready = all.filter(
     (instance) => instance.state === 'ready' && (instance.desired ?? 'running') === 'running' && !isDead(cluster, instance),
@@ -306,8 +309,8 @@ function countsOf(cluster: ModelCluster, service: string): Counts {
   return { existing, draining, ready };
 }
 
-function checked(cluster: ModelCluster, action: ClusterAction): void {
-  const before = new Map(serviceNames.map((service) => [service, countsOf(cluster, service)]));
+function checked(cluster: ModelCluster, action: ClusterAction, failing: ReadonlySet<string>): void {
+  const before = new Map(serviceNames.map((service) => [service, countsOf(cluster, service, failing)]));
   for (const write of action.writes) {
     const stored = cluster.store.get(write.key);
     assert.ok(
@@ -321,7 +324,7 @@ function checked(cluster: ModelCluster, action: ClusterAction): void {
     const entry = cluster.tables.services.get(service);
     const was = before.get(service);
     if (!entry?.record.run || !was) continue;
-    const now = countsOf(cluster, service);
+    const now = countsOf(cluster, service, failing);
     const { canary, max_surge: surge, max_unavailable: unavailable, order } = updateSettingsOf(entry.record);
     const replicas = replicasOf(entry.record);
     const counted = now.existing - (order === 'start-first' ? Math.min(replicas, now.draining) : 0);

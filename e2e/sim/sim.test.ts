@@ -25,6 +25,7 @@ for (const seed of seeds) {
 for (const [what, seed, only] of [
   ['the deletion of a process with a grant', 343_160_706, [34]],
   ['a requested backup of missing data', 343_160_711, [25, 32]],
+  ['a second restore before the app has started', 1_380_529_923, [13, 18, 19]],
 ] as const)
   test(`the cluster converges after ${what}`, async () => {
     await simulate({ seed, steps: 40, only: [...only] });

@@ -50,24 +50,43 @@ export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
   world.data.wipe(node.id);
 }
 
-/** Does what `why` advises for each instance that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
+interface Missing {
+  service: string;
+  slot: number | undefined;
+  node: string;
+  volumes: readonly string[];
+}
+
+/** Returns the data that an instance lacks, or the backup of a stopped service. */
+function missingData({ history, operator }: Scene): Missing[] {
+  const ofInstances = [...history.records('instance')].map(({ record }) => {
+    return { service: record.service, slot: record.slot, node: record.node_id, volumes: missingCopies(record) };
+  });
+  const ofBackups = [...history.records('backup')].flatMap(({ record: { backup, service: name, slot } }) => {
+    const volume = history.record('volume', keyOf(clusterId, 'volume', name, slot));
+    if (!volume || operator.services.get(name)?.replicas !== 0 || !backup?.problem?.includes('is missing on node')) return [];
+    const volumes = [...copiesOf(volume)].map(([source]) => source);
+    return { service: name, slot: Number(slot), node: volume.node_id, volumes };
+  });
+  return [...ofInstances, ...ofBackups].filter(({ volumes }) => volumes.length > 0);
+}
+
+/** Does what `why` advises for each slot that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
 export async function answerMissing(scene: Scene): Promise<string | undefined> {
   const { history, operator, world } = scene;
   if ([...history.records('move')].some(({ record }) => !hasEnded(record))) return undefined;
-  const waiting = [...history.records('instance')].map(({ record }) => record).filter((one) => missingCopies(one).length > 0);
-  for (const instance of waiting) {
+  const waiting = missingData(scene);
+  for (const one of waiting) {
     const isSaved =
-      instance.service === service &&
-      instance.slot === 0 &&
-      history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;
+      one.service === service && one.slot === 0 && history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;
     if (isSaved) await requestOfNotes(scene, undefined);
     for (const { key, record } of isSaved ? [] : [...history.records('volume')]) {
-      const lost = missingCopies(instance).filter((volume) => record.node_id === instance.node_id && copiesOf(record).has(volume));
+      const lost = one.volumes.filter((volume) => record.node_id === one.node && copiesOf(record).has(volume));
       for (const volume of lost) world.data.giveUp(volume, record);
       if (lost.length > 0) await operator.write(key, withoutCopies(record, lost));
     }
   }
-  return waiting.map(({ instance_id: id }) => id).join(', ') || undefined;
+  return waiting.map((one) => `${one.service}/${one.slot}`).join(', ') || undefined;
 }
 
 export const restoreOperations: readonly Operation[] = [

@@ -5,6 +5,7 @@ import { backupCommandsOf } from '#model/backups/backups.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Move, Volume, VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
@@ -264,6 +265,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   const { nowMs, tables } = context.snapshot;
   const { from, move_id: id, to, volumes = [] } = move;
   const writes = orders.map((entry) => replace(entry, { ...entry.record, step: 'commit' }));
+  const guards = restore.is_source_off ? [...agentAbsentGuard(context, context.nodes.get(from ?? ''))] : [];
   const sharing = group.records.map(({ record: { service, slot, sources } }) => ({
     service,
     slot: Number(slot),
@@ -282,11 +284,10 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
       recordAfter(step, { service, slot, sources }),
       restored.filter((source) => sources.includes(source)),
     );
-    writes.push({
-      key: context.key('volume', service, String(slot)),
-      record: withoutCopies(record, excluded),
-      expect: before?.modRevision ?? 0,
-    });
+    const [key, after] = [context.key('volume', service, String(slot)), withoutCopies(record, excluded)];
+    // If no app has started since the last restore, the record stays the same.
+    if (before && sameJson(before.record, after)) guards.push({ key, modRevision: before.modRevision });
+    else writes.push({ key, record: after, expect: before?.modRevision ?? 0 });
   }
   const owner = tables.services.get(move.service)?.record;
   // The other members clone the restored data.
@@ -312,7 +313,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
       ...(restore.needs_all && { parts: restore.parts.map((part, at) => withWarning(part, orders[at]?.record)) }),
     },
   };
-  return write(step, next, writes, restore.is_source_off ? agentAbsentGuard(context, context.nodes.get(from ?? '')) : []);
+  return write(step, next, writes, guards);
 }
 
 /** Ends the hold once the restore is committed. Before that, an app would start on the data that the restore replaces. */

@@ -33,10 +33,10 @@ after(async () => {
   await scratch.close();
 });
 
-/** The server's memory in MiB. */
+/** The server's own memory in MiB. Pages of its database file do not count: the kernel decides how many stay mapped. */
 function memory(): number {
   const status = readFileSync(`/proc/${program.pid}/status`, 'utf8');
-  return Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1]) / 1024;
+  return Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1]) / 1024;
 }
 
 /** Another client is answered while the hostile connections are open. */
@@ -85,7 +85,7 @@ test(`random bytes and invalid frames for ${fuzzS} s`, async () => {
     await checkOthers();
     for (const socket of sockets) socket.destroy();
   }
-  assert.ok(memory() < 400, `${memory()} MiB`);
+  assert.ok(memory() < 350, `${memory()} MiB`);
 });
 
 /** A frame with a block of header fields. */
@@ -118,7 +118,7 @@ test('floods of pings, settings and resets, and endless header blocks', async ()
     }
     socket.destroy();
   }
-  assert.ok(memory() < 400, `${memory()} MiB`);
+  assert.ok(memory() < 350, `${memory()} MiB`);
 });
 
 test('a request with several end flags is done once and leaves nothing behind', async () => {
@@ -157,7 +157,7 @@ test('a thousand connections, ten thousand watches, and a client that never read
   await neighbour.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('watched/7') });
   for (let at = 0; at < 100; at++) assert.equal((await all.next()).events.length, 1);
   await checkOthers();
-  assert.ok(memory() < 600, `${memory()} MiB`);
+  assert.ok(memory() < 350, `${memory()} MiB`);
   // The client reads again: no event was lost in the meantime.
   unread.stream.resume();
   for (let seen = 0; seen < 200; ) seen += (await unread.next()).events.length;

@@ -74,8 +74,9 @@ function missingData({ history, operator }: Scene): Missing[] {
 /** Does what `why` advises for each slot that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
 export async function answerMissing(scene: Scene): Promise<string | undefined> {
   const { history, operator, world } = scene;
-  if ([...history.records('move')].some(({ record }) => !hasEnded(record))) return undefined;
-  const waiting = missingData(scene);
+  const moves = [...history.records('move')].flatMap(({ record }) => (hasEnded(record) ? [] : record));
+  // A move between other nodes may itself wait for this slot.
+  const waiting = missingData(scene).filter(({ node }) => !moves.some(({ from, to }) => from === node || to === node));
   for (const one of waiting) {
     const isSaved =
       one.service === service && one.slot === 0 && history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;

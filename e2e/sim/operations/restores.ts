@@ -50,44 +50,37 @@ export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
   world.data.wipe(node.id);
 }
 
-interface Missing {
-  service: string;
-  slot: number | undefined;
-  node: string;
-  volumes: readonly string[];
+/** Starts the stopped slots whose backups lack their data: `volume start-empty` needs an instance that reports the loss. */
+async function startWithoutData({ history, operator }: Scene): Promise<void> {
+  for (const { record } of [...history.records('backup')]) {
+    const [stopped, slot] = [operator.services.get(record.service), Number(record.slot)];
+    if (stopped && (stopped.replicas ?? 1) <= slot && record.backup?.problem?.includes('is missing on node'))
+      await operator.put({ ...stopped, replicas: slot + 1 });
+  }
 }
 
-/** Returns the data that an instance lacks, or the backup of a stopped service. */
-function missingData({ history, operator }: Scene): Missing[] {
-  const ofInstances = [...history.records('instance')].map(({ record }) => {
-    return { service: record.service, slot: record.slot, node: record.node_id, volumes: missingCopies(record) };
-  });
-  const ofBackups = [...history.records('backup')].flatMap(({ record: { backup, service: name, slot } }) => {
-    const volume = history.record('volume', keyOf(clusterId, 'volume', name, slot));
-    if (!volume || operator.services.get(name)?.replicas !== 0 || !backup?.problem?.includes('is missing on node')) return [];
-    const volumes = [...copiesOf(volume)].map(([source]) => source);
-    return { service: name, slot: Number(slot), node: volume.node_id, volumes };
-  });
-  return [...ofInstances, ...ofBackups].filter(({ volumes }) => volumes.length > 0);
-}
-
-/** Does what `why` advises for each slot that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
+/** Does what `why` advises for each instance that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
 export async function answerMissing(scene: Scene): Promise<string | undefined> {
   const { history, operator, world } = scene;
+  await startWithoutData(scene);
   const moves = [...history.records('move')].flatMap(({ record }) => (hasEnded(record) ? [] : record));
-  // A move between other nodes may itself wait for this slot.
-  const waiting = missingData(scene).filter(({ node }) => !moves.some(({ from, to }) => from === node || to === node));
-  for (const one of waiting) {
+  // A move between other nodes may itself wait for this instance.
+  const waiting = [...history.records('instance')]
+    .map(({ record }) => record)
+    .filter((one) => missingCopies(one).length > 0 && !moves.some(({ from, to }) => [from, to].includes(one.node_id)));
+  for (const instance of waiting) {
     const isSaved =
-      one.service === service && one.slot === 0 && history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;
+      instance.service === service &&
+      instance.slot === 0 &&
+      history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;
     if (isSaved) await requestOfNotes(scene, undefined);
     for (const { key, record } of isSaved ? [] : [...history.records('volume')]) {
-      const lost = one.volumes.filter((volume) => record.node_id === one.node && copiesOf(record).has(volume));
+      const lost = missingCopies(instance).filter((volume) => record.node_id === instance.node_id && copiesOf(record).has(volume));
       for (const volume of lost) world.data.giveUp(volume, record);
       if (lost.length > 0) await operator.write(key, withoutCopies(record, lost));
     }
   }
-  return waiting.map((one) => `${one.service}/${one.slot}`).join(', ') || undefined;
+  return waiting.map(({ instance_id: id }) => id).join(', ') || undefined;
 }
 
 export const restoreOperations: readonly Operation[] = [

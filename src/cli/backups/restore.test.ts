@@ -51,7 +51,7 @@ test('at a terminal, a restore asks once, even if time passes, and then names th
   await context.clock.until(() => context.printed.out.includes('already restoring'), 60_000, 'the second command');
   await restoreReaches(context, 'done');
   assert.equal(await settle(context, running), 0);
-  assert.match(context.printed.out, /kept in:\n {2}(notes\.outdated-\w+) on home\nTo read it, .* volume copy \1 NAME --node home\n/);
+  assert.match(context.printed.out, /kept in:\n {2}notes\.outdated-\w+ on home\nTo read it, .* volume copy /);
 });
 
 test('a restore into a new volume does not ask, and says how to read its files, and the rows of a database', async () => {

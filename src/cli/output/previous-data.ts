@@ -18,8 +18,8 @@ export async function printPreviousData(context: Context, service: string): Prom
     err(`could not list the previous data: ${visible(thrown.message)}. ${later}\n`);
     return { copies: [], unanswered: [] };
   });
-  const last = copies.findLast(({ volume }) => !volume.startsWith('/'));
   if (copies.length > 0) out(`Previous data is kept in:\n${copies.map((row) => `  ${visible(row.volume)} on ${row.node_id}\n`).join('')}`);
-  if (last) out(`To read it, copy it into a new volume: photoncloud-ctl volume copy ${visible(last.volume)} NAME --node ${last.node_id}\n`);
+  if (copies.some(({ volume }) => !volume.startsWith('/')))
+    out('To read it, copy it into a new volume: photoncloud-ctl volume copy VOLUME NEW-NAME --node NODE\n');
   for (const { node_id: node, problem } of unanswered) err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
 }

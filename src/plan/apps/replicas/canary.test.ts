@@ -175,6 +175,16 @@ test('a replica whose record is unreadable or missing does not promote the next 
   }
 });
 
+test('a revision that is deployed while the last replica ends needs no promotion', () => {
+  const web = new Web({ replicas: 1 });
+  for (const id of ['a', 'b', 'c']) web.asleep.add(id);
+  web.edit({ replicas: 0 });
+  web.deploy('v2');
+  web.asleep.clear();
+  web.edit({ replicas: 1 });
+  assert.deepEqual([web.images, web.rollout?.state], ['v2', 'complete']);
+});
+
 test('a third revision waits for its promotion although the service is stopped', () => {
   const web = new Web({ replicas: 1 });
   web.deploy('v2');

@@ -52,7 +52,7 @@ export interface RolloutInput {
   isBroken: (revision: string) => boolean;
   /** Revisions of the instances that are not ending, most frequent first. */
   running: readonly string[];
-  /** Whether an instance of another revision exists, even a lost one, or one whose record is missing or unreadable. */
+  /** Whether an instance of another revision may be running, even one whose record is missing or unreadable. */
   mayHaveOld: boolean;
   /** Until when draining instances may delay the first instance of a new revision, by the wall clock. */
   heldUpUntilMs: number;

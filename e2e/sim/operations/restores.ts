@@ -52,7 +52,7 @@ export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
 
 /** Starts the stopped slots whose backups lack their data: `volume start-empty` needs an instance that reports the loss. */
 async function startWithoutData({ history, operator }: Scene): Promise<void> {
-  for (const { record } of [...history.records('backup')]) {
+  for (const { record } of history.records('backup')) {
     const [stopped, slot] = [operator.services.get(record.service), Number(record.slot)];
     if (stopped && (stopped.replicas ?? 1) <= slot && record.backup?.problem?.includes('is missing on node'))
       await operator.put({ ...stopped, replicas: slot + 1 });

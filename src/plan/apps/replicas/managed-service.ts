@@ -87,7 +87,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
   const imageWait = imageWaitOf(context, service, revision, image, replicas);
   const emptySubset = emptySubsetOf(found.instances);
-  const wanted = [...running, ...found.orphans.filter(({ record }) => record.desired === 'running')];
+  const desired = [...running, ...found.orphans.filter(({ record }) => record.desired === 'running')];
   const decision = decideRollout({
     service: entry,
     replicas,
@@ -99,7 +99,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     revisions: tables.revisions.get(service.name),
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
     running: revisionsOf(running),
-    mayHaveOld: found.broken.length > 0 || wanted.some(({ record }) => (record.revision ?? revision) !== revision),
+    mayHaveOld: found.broken.length > 0 || desired.some(({ record }) => (record.revision ?? revision) !== revision),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,
     isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubset === undefined,

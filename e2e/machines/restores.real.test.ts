@@ -78,8 +78,12 @@ test('a restore to a time, to a new volume and in place keeps what it replaces; 
   assert.equal(await rowsIn(second, 'earlier'), 'one\n');
   assert.equal(await containerOf(second, 'notes'), container);
 
-  await ctl('backup restore --yes notes');
+  const restored = await ctl('backup restore --yes notes');
   assert.equal(await inside(second, 'notes', 'cat /data/row'), 'two\n');
+  const advice = /kept in:\n {2}(\S+) on (\S+)\n.*volume copy VOLUME NEW-NAME --node NODE\n/;
+  const [, previous, node] = advice.exec(restored) ?? assert.fail(restored);
+  await ctl(`volume copy ${previous} replaced --node ${node}`);
+  assert.equal(await rowsIn(second, 'replaced'), 'unsaved\n');
   assert.equal(await rowsIn(second, 'notes.outdated-*'), 'unsaved\n');
 });
 

@@ -157,7 +157,7 @@ test('a thousand connections, ten thousand watches, and a client that never read
   await neighbour.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('watched/7') });
   for (let at = 0; at < 100; at++) assert.equal((await all.next()).events.length, 1);
   await checkOthers();
-  assert.ok(memory() < 350, `${memory()} MiB`);
+  assert.ok(memory() < 310, `${memory()} MiB`);
   // The client reads again: no event was lost in the meantime.
   unread.stream.resume();
   for (let seen = 0; seen < 200; ) seen += (await unread.next()).events.length;

@@ -7,8 +7,9 @@ import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
+import { readingAdvice } from '#cli/output/backups.ts';
 import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
-import { printPreviousData, readingAdvice } from '#cli/output/previous-data.ts';
+import { printPreviousData } from '#cli/output/previous-data.ts';
 import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 

@@ -6,10 +6,10 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { MoveInput } from '#ops/moves/moves.ts';
 import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
+import { readingAdvice } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { withConfirmation } from '#cli/output/host-access.ts';
 import { printChange, printResult, printTable, printText } from '#cli/output/result.ts';
-import { readingAdvice } from '#cli/output/previous-data.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 export function pathsFlag() {

@@ -1,7 +1,10 @@
-// The columns that describe the backups of a volume or a slot.
+// What several commands print about backups: their columns, and how to read a restored volume.
 import { contentWords } from '#model/backups/words.ts';
 import type { BackupAges } from '#plan/backups/findings.ts';
 import { ageOf } from './columns.ts';
+
+/** Says how to get data out of a volume that no service mounts. */
+export const readingAdvice = 'To copy files from it, see: photoncloud-ctl explain restore-files\n';
 
 /** Returns the age and the content of the newest backup, and the age of the newest checked one with its result. */
 export function backupCells(ages: BackupAges, nowMs: number): [string, string, string] {

@@ -4,9 +4,6 @@ import type { Context } from '#cli/core/context.ts';
 import { visible } from '#platform/terminal.ts';
 import { printsData } from './result.ts';
 
-/** Says how to get data out of a volume that no service mounts. */
-export const readingAdvice = 'To copy files from it, see: photoncloud-ctl explain restore-files\n';
-
 /** Prints the copies that restores and moves of a service have left, and the nodes that may have more. */
 export async function printPreviousData(context: Context, service: string): Promise<void> {
   if (printsData(context)) return;

@@ -38,7 +38,7 @@ const failedOver = (): Promise<unknown> =>
     );
   });
 
-/** Returns a time right after the commit. */
+/** Returns a time right after the commit, often within the same millisecond. */
 async function insert(name: string): Promise<string> {
   return on.sql(`BEGIN; INSERT INTO rows (name) VALUES ('${name}'); COMMIT; SELECT clock_timestamp()`);
 }

@@ -1,8 +1,7 @@
 // backup restore: restores the data of a service, and with it a previous revision.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import { timestamp } from '#model/core/time.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseRestoreTime } from '#ops/access/audit.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
@@ -55,7 +54,7 @@ export function addRestoreCommand(group: Command): void {
 
 /** Returns the time of `--at`. A duration would mean a later time once the user has answered the question. */
 export function absoluteTime({ clock }: Context, at: string): string {
-  return timestamp(parseTime(at, clock.now(), '--at'));
+  return parseRestoreTime(at, clock.now());
 }
 
 const ifNotReturned = 'Run this command again only if rollout status shows that it has not: otherwise it restores once more';

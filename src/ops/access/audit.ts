@@ -4,7 +4,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -61,6 +61,15 @@ export function parseTime(text: string, nowMs: number, where = '--since'): numbe
       cause,
     });
   }
+}
+
+/**
+ * Returns the time of a restore's `--at` in RFC 3339, and throws like `parseTime`. It keeps microseconds: without them, the time that
+ * PostgreSQL has printed right after a commit could be before that commit.
+ */
+export function parseRestoreTime(text: string, nowMs: number): string {
+  const microseconds = /:\d\d\.\d{3}(\d{1,3})/.exec(text)?.[1] ?? '';
+  return timestamp(parseTime(text, nowMs, '--at')).replace('Z', `${microseconds}Z`);
 }
 
 /** Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */

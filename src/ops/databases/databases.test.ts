@@ -493,6 +493,7 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
   for (const [more, message] of [
     [{ at: '2025-12-01T07:59:59Z', as: 'old' }, /does not have that time/],
     [{ at: '2025-12-01 10:00:00.002+01' }, /to 2025-12-01T09:00:00.002Z: the archive does not have/],
+    [{ at: '2025-12-01 10:00:00.002731+01' }, /to 2025-12-01T09:00:00.002731Z: the archive does not have/],
     [{ at: '2025-12-01 08:30:00' }, /neither a time nor a duration/],
     [{ database: 'app_web' }, /it has no database app_web/],
     [{ database: 'app_web', as: 'old' }, /exclude each other/],

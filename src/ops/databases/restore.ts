@@ -2,8 +2,7 @@
 // Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is written.
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Move } from '#model/core/generated.ts';
-import { timestamp } from '#model/core/time.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseRestoreTime } from '#ops/access/audit.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { prepareMove, refuseUnconfirmed, unconfirmedReplacement } from '#ops/moves/moves.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
@@ -53,7 +52,7 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
   const { as, database, isMachineOff } = input;
   if ([as, database, isMachineOff || undefined].filter((one) => one !== undefined).length > 1)
     throw new PhotonError('invalid_argument', '--as, --database and --machine-is-off exclude each other');
-  const at = timestamp(parseTime(input.at, context.clock.now(), '--at'));
+  const at = parseRestoreTime(input.at, context.clock.now());
   const source = await readServer(context, input.server);
   const { name: from, resources = {}, stack } = source.service;
   const name = as === undefined ? from : stack === undefined ? as : `${stack}-${as}`;

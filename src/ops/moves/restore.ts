@@ -5,8 +5,7 @@ import { restoreToTimeCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { timestamp } from '#model/core/time.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseRestoreTime } from '#ops/access/audit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
@@ -104,7 +103,7 @@ async function startRestore(
 ): Promise<RestoreStarted & { revision: string | undefined }> {
   const { as, snapshot: id, target, to } = input;
   if (id !== undefined && input.at !== undefined) throw new PhotonError('invalid_argument', 'an id excludes --at');
-  const at = input.at === undefined ? undefined : timestamp(parseTime(input.at, context.clock.now(), '--at'));
+  const at = input.at === undefined ? undefined : parseRestoreTime(input.at, context.clock.now());
   const { service: name, slot: named } = await slotsNamed(context, input.slots);
   if (to !== undefined) await readValid(context, 'node', [to]);
   if (target !== undefined) await readValid(context, 'backup-target', [target]);

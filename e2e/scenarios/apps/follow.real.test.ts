@@ -146,7 +146,7 @@ test('with data, an update needs a backup; after its failure, the named command 
     const [broken] = await containers(engine, cluster, 'db');
     return broken && (await inside(broken.id, '/busybox cat /data/table')) === 'migrated\n';
   });
-  await must(...(/photoncloud-ctl (.*)$/.exec(advice)?.[1] ?? assert.fail(advice)).split(' '));
+  await must(...(/photoncloud-ctl (.*)$/.exec(advice)?.[1] ?? assert.fail(advice)).split(' '), '--yes');
   assert.equal(await inside(await runs('db', good), '/busybox cat /data/table'), 'row\n');
   assert.deepEqual((await statusOf('db')).conditions, []);
 });

@@ -2,7 +2,7 @@
 // Guarantees: a stream that continues does not repeat what it has yielded.
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseTime } from '#ops/core/time-options.ts';
 import { newOutput } from '#plan/jobs/progress.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#ops/types.ts';

@@ -1,7 +1,7 @@
 // backup restore: restores the data of a service, and with it a previous revision.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import { parseRestoreTime } from '#ops/access/audit.ts';
+import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
@@ -27,7 +27,9 @@ export function addRestoreCommand(group: Command): void {
     .addOption(yesFlag())
     .option('--detach', 'do not wait', false)
     .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, yes, ...flags }) => {
-      const input = { slots, at: at === undefined ? undefined : absoluteTime(context, at), target, to, isMachineOff: machineIsOff };
+      // A duration would mean a later time once the user has answered the question.
+      const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
+      const input = { slots, at: time, target, to, isMachineOff: machineIsOff };
       if (toRevision !== undefined) {
         if (detach || (snapshot ?? as) !== undefined)
           throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');
@@ -50,11 +52,6 @@ export function addRestoreCommand(group: Command): void {
       else context.terminal.out(started.is_database ? readingAdvice + forRows : readingAdvice);
       return code;
     });
-}
-
-/** Returns the time of `--at`. A duration would mean a later time once the user has answered the question. */
-export function absoluteTime({ clock }: Context, at: string): string {
-  return parseRestoreTime(at, clock.now());
 }
 
 const ifNotReturned = 'Run this command again only if rollout status shows that it has not: otherwise it restores once more';

@@ -5,6 +5,7 @@ import { cluster } from '#cli/testing/people.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { listDatabases } from '#ops/databases/servers.ts';
 import { putAs } from '#ops/testing/context.ts';
+import { putArchive } from '#ops/testing/databases.ts';
 
 test('db shell passes on a database that no service has asked for, unless the server has no named ones', async () => {
   const context = await cluster();
@@ -57,6 +58,14 @@ test('db list names the database that a restore has kept, but only once that res
     await ctl(context, 'db', 'list');
   }
   assert.match(context.printed.out, /db shell main -- -c 'DROP DATABASE "before_c3bd56_app_t-web"'/);
+});
+
+test('db restore keeps the microseconds of a time that psql has printed', async () => {
+  const context = await cluster();
+  await ctl(context, 'db', 'create', 'postgres:17', 'main');
+  await putArchive(context, 'main');
+  const restore = ctl(context, 'db', 'restore', 'main', '--at', '2025-12-01 10:00:00.002731+01');
+  await assert.rejects(restore, /to 2025-12-01T09:00:00\.002731Z: the archive does not have/);
 });
 
 test('only a single PostgreSQL server is listed as able to get replicas', async () => {

@@ -8,7 +8,7 @@ import type { ListedServer } from '#ops/databases/servers.ts';
 import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { describePreviousData } from '#plan/databases/upgrade.ts';
-import { absoluteTime } from '#cli/backups/restore.ts';
+import { parseRestoreTime } from '#ops/core/time-options.ts';
 import { positiveNumber, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConfirmation, withConsent } from '#cli/output/host-access.ts';
@@ -109,7 +109,8 @@ function addRestore(db: Command): void {
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .addOption(yesFlag())
     .runOnService(async (context, name, { as, at: time, database, machineIsOff, yes }) => {
-      const input = { server: name, at: absoluteTime(context, time), as, database, isMachineOff: machineIsOff };
+      // A duration would mean a later time once the user has answered the question.
+      const input = { server: name, at: parseRestoreTime(time, context.clock.now()), as, database, isMachineOff: machineIsOff };
       const started = await withConfirmation(context.terminal, yes, (confirm) => context.ops.startDatabaseRestore({ ...input, confirm }));
       const { at, kept_as: kept, server } = started;
       printWarnings(context, started);

@@ -110,7 +110,7 @@ volumes:
   },
   'restore-files': {
     summary: 'get single files back from a backup',
-    text: 'Restore the backup into a new volume, and mount that in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, replace old-files and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    text: 'Restore the backup into a new volume, and mount that in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, replace old-files and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
     compose: rescue('files', 'image: busybox\ncommand: [sleep, 1d]\ninit: true', '/old'),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-web --as old-files',
@@ -123,7 +123,7 @@ volumes:
   },
   'restore-rows': {
     summary: 'get some rows of a database back from a backup',
-    text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, use the image and the mount path of your database, and replace old-db and node-2 with the volume and the node that the restore prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, use the image and the mount path of your database, and replace old-db and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
     compose: rescue('db', 'image: postgres:17\nhealthcheck: { test: pg_isready, interval: 2s }', '/var/lib/postgresql/data'),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-db --as old-db',

@@ -4,10 +4,10 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
-import { parseDuration } from '#model/core/duration.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import { parseTime } from '#ops/core/time-options.ts';
 import { checkExists, type Found, listKind, printable } from '#ops/store/read.ts';
 import { recordIn } from '#plan/core/entries.ts';
 
@@ -46,30 +46,6 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
   if (all.length === 0) await checkExists(context);
   const found = all.filter(matches).sort((a, b) => atMs(a) - atMs(b) || 0);
   return (limit === undefined ? found : found.slice(-limit)).map(printable);
-}
-
-/** Parses a day, a time with its zone, even as psql prints it, or a duration before now, such as `10m` or `10 minutes ago`. */
-export function parseTime(text: string, nowMs: number, where = '--since'): number {
-  const time = parseTimestamp(text.replace(' ', 'T').replace(/:[\d.]+[+-]\d\d$/, '$&:00')) ?? parseTimestamp(`${text}T00:00:00Z`);
-  if (time !== undefined) return time;
-  try {
-    return nowMs - parseDuration(text.replace(/ ago$/, '').replaceAll(/ ?(?=([smhd]))(?:second|minute|hour|day)s? ?/g, '$1'), where);
-  } catch (cause) {
-    throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is neither a time nor a duration`, {
-      where,
-      expected: 'such as 2026-12-01T08:00:00Z or 1h',
-      cause,
-    });
-  }
-}
-
-/**
- * Returns the time of a restore's `--at` in RFC 3339, and throws like `parseTime`. It keeps microseconds: without them, the time that
- * PostgreSQL has printed right after a commit could be before that commit.
- */
-export function parseRestoreTime(text: string, nowMs: number): string {
-  const microseconds = /:\d\d\.\d{3}(\d{1,3})/.exec(text)?.[1] ?? '';
-  return timestamp(parseTime(text, nowMs, '--at')).replace('Z', `${microseconds}Z`);
 }
 
 /** Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { parseTime } from '#ops/access/audit.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
@@ -535,9 +534,4 @@ test('a stopped server gets no replicas, and the refusal says how to start it', 
   await edit(context, server, { stopped: true });
   const input = { image: 'postgres:17', name: server, resources, replicas: 3 };
   await assertRefused(context, () => ops.createDatabaseServer(context, input), /Start it first: photoncloud-ctl scale main=1/);
-});
-
-test('a duration before now may be in words', () => {
-  const times = ['10 minutes ago', '1 hour 30 minutes ago', '2 days ago', '1 second ago', '10m'].map((text) => -parseTime(text, 0) / 1000);
-  assert.deepEqual(times, [600, 5400, 172_800, 1, 600]);
 });

@@ -2,7 +2,7 @@
 // Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is written.
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Move } from '#model/core/generated.ts';
-import { parseRestoreTime } from '#ops/access/audit.ts';
+import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { prepareMove, refuseUnconfirmed, unconfirmedReplacement } from '#ops/moves/moves.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';

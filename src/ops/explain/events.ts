@@ -7,7 +7,7 @@ import type { Kind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { eventId, type EventKind } from '#plan/core/event.ts';
 import type { ListedEvent, PastProblem, PastQuery } from '#plan/explain/past-events.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseTime } from '#ops/core/time-options.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { findKind, kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, documentOf, type Found, listKind, reportedPrefixes } from '#ops/store/read.ts';

@@ -1,7 +1,7 @@
 // Reads the usage, as the agents of all nodes report it.
 // Guarantees: a node that does not respond is named, and delays the others by seconds at most.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseTime } from '#ops/core/time-options.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';

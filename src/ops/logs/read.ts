@@ -3,7 +3,7 @@
 import { invalidParameterOf, type LogQuery, longestGrep, mostTail } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { parseTime } from '#ops/access/audit.ts';
+import { parseTime } from '#ops/core/time-options.ts';
 import { type AgentsContext, whenAborted, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { findKind, parseIds } from '#ops/store/kinds.ts';

@@ -5,7 +5,7 @@ import { restoreToTimeCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { parseRestoreTime } from '#ops/access/audit.ts';
+import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';

@@ -245,6 +245,13 @@ const lmdbBeside: Plugin = {
 
 // ---------------------------------------------------------------- licences
 
+/** The C libraries in the store's native module. */
+const nativeLicenses = {
+  'LMDB: copyright': 'lmdb/libraries/liblmdb/COPYRIGHT',
+  'LMDB: licence': 'lmdb/libraries/liblmdb/LICENSE',
+  LZ4: 'lz4/lib/LICENSE',
+};
+
 /** The licence texts of all bundled packages, which their licences require. */
 async function licenses(metafiles: Metafile[]): Promise<string> {
   // The check of compose files is generated from the schema in this package.
@@ -258,7 +265,12 @@ async function licenses(metafiles: Metafile[]): Promise<string> {
     }
   }
   const texts = await Promise.all([...inside].sort().map((path) => licenseOf(join(root, path))));
-  return texts.join(`\n${'-'.repeat(80)}\n\n`);
+  const native = await Promise.all(
+    Object.entries(nativeLicenses).map(
+      async ([name, path]) => `${name}\n\n${await readFile(join(root, 'node_modules/lmdb/dependencies', path), 'utf8')}`,
+    ),
+  );
+  return [...texts, ...native].join(`\n${'-'.repeat(80)}\n\n`);
 }
 
 async function licenseOf(packageDir: string): Promise<string> {

@@ -93,6 +93,7 @@ describe('built programs', () => {
     const licences = await readFile(join(dist, 'THIRD-PARTY-LICENSES.txt'), 'utf8');
     for (const name of ['etcd3', 'pino', '@grpc/grpc-js', 'node-forge', '@homebridge/ciao', '@homebridge/dbus-native'])
       assert.match(licences, new RegExp(`^${name} \\d`, 'm'));
+    assert.match(licences, /Howard Chu.*The OpenLDAP Public License.*Yann Collet/s);
   });
 
   test('two builds produce identical files', async () => {

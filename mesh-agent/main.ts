@@ -32,6 +32,8 @@ import { serveParent, Workers } from './workers.ts';
 
 const usage = `Usage: photoncloud-mesh-agent --config FILE|DIR [options]
 
+The sidecar proxy of the mesh: forwards calls between services with mTLS.
+
   --config FILE|DIR             configuration file of one service, or directory of {service}.toml files; repeatable
   --workers N                   number of processes that share the ports, to use several cores; default 1
   --default-mode MODE           auto (default), mtls, tls or plain: used if no policy applies

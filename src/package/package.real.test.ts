@@ -41,6 +41,9 @@ test('the .deb and the .rpm depend on nftables and recommend Docker and Caddy, a
   );
   assert.match(page, /photoncloud-ctl stack deploy/);
   assert.doesNotMatch(page, /warning:/);
+  const summaries = await shell(`dpkg-deb --extract *_amd64.deb ${dir}/pages; lexgrog ${dir}/pages/usr/share/man/man1/photoncloud-*`);
+  assert.match(summaries, /"photoncloud-mesh-agent - The sidecar/);
+  assert.doesNotMatch(summaries, / --\w/);
 });
 
 test('each package has the pages that messages name', async () => {

@@ -27,7 +27,6 @@ export function addRestoreCommand(group: Command): void {
     .addOption(yesFlag())
     .option('--detach', 'do not wait', false)
     .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, yes, ...flags }) => {
-      // A duration would mean a later time once the user has answered the question.
       const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
       const input = { slots, at: time, target, to, isMachineOff: machineIsOff };
       if (toRevision !== undefined) {

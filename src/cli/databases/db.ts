@@ -109,7 +109,6 @@ function addRestore(db: Command): void {
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .addOption(yesFlag())
     .runOnService(async (context, name, { as, at: time, database, machineIsOff, yes }) => {
-      // A duration would mean a later time once the user has answered the question.
       const input = { server: name, at: parseRestoreTime(time, context.clock.now()), as, database, isMachineOff: machineIsOff };
       const started = await withConfirmation(context.terminal, yes, (confirm) => context.ops.startDatabaseRestore({ ...input, confirm }));
       const { at, kept_as: kept, server } = started;

@@ -20,7 +20,8 @@ export function parseTime(text: string, nowMs: number, where = '--since'): numbe
 
 /**
  * Returns the time of a restore's `--at` in RFC 3339, and throws like `parseTime`. It keeps microseconds: without them, the time that
- * PostgreSQL has printed right after a commit could be before that commit.
+ * PostgreSQL has printed right after a commit could be before that commit. Call it before asking the user to confirm: afterwards, a
+ * duration would mean a later time.
  */
 export function parseRestoreTime(text: string, nowMs: number): string {
   const microseconds = /:\d\d\.\d{3}(\d{1,3})/.exec(text)?.[1] ?? '';

@@ -1,4 +1,5 @@
 // `make bench`: runs all sections, or only those given as arguments. See --help.
+import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { compareWith, hashOf } from './against.ts';
 import { api } from './api/api.ts';
@@ -64,6 +65,11 @@ function fail(message: string): never {
   process.exit(2);
 }
 
+/** Some sections measure their own process, where the heap of an earlier section would change memory and pauses. */
+function measureInOwnProcess(section: string): void {
+  execFileSync(process.execPath, [import.meta.filename, section, ...(values.trace ? ['--trace'] : [])], { stdio: 'inherit' });
+}
+
 function readArguments() {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
   try {
@@ -81,12 +87,14 @@ if (!Number.isInteger(runs) || runs < 1) fail(`--runs must be a positive whole n
 const chosen = Object.entries(sections).filter(([name]) => asked.length === 0 || asked.includes(name));
 
 if (values.help) process.stdout.write(usage);
-else if (values.against === undefined) for (const [name, measure] of chosen) report(name, await measure());
-else {
+else if (values.against !== undefined) {
   const commit = hashOf(values.against) ?? fail(`--against: this repository has no commit ${values.against}`);
   await compareWith(
     commit,
     chosen.map(([name]) => name),
     runs,
   );
-}
+} else
+  for (const [name, measure] of chosen)
+    if (chosen.length === 1) report(name, await measure());
+    else measureInOwnProcess(name);

@@ -105,7 +105,7 @@ test('commands that need the programs of a node, or its store, say so', async ()
     uninstall: /not only its CLI/,
     dev: /not only its CLI/,
     'node join': /not only its CLI/,
-    'node add root@127.0.0.2': /Run it on a machine of the control plane/,
+    'node add root@127.0.0.2': /machine of the control plane with ssh -A.*node token create/,
     upgrade: /Run it on a machine of the control plane/,
   })) {
     const { code, stderr } = await shell(`pcctl ${line}`);

@@ -32,6 +32,8 @@ let cluster: Cluster;
 /** One node on the same engine, which must stay idle. The tests watch its writes. */
 let neighbour: Cluster;
 let neighbourWrites: Awaited<ReturnType<typeof watchWrites>>;
+/** Path → latest record. */
+let neighbourInstances: Map<string, string>;
 let watchedSince: number;
 /** The same time by the wall clock. */
 let watchedAt: number;
@@ -51,6 +53,7 @@ before(async () => {
   await eventually(neighbour, 'twin to be served', async () => (await call(ingressOf(neighbour), 'twin.example')).status === 200);
   ({ cluster } = await startScene(engine, { name: 'placing', nodes: 3, firstHost: 41 }));
   // By now the neighbour has written everything that belongs to its start, such as certificates.
+  neighbourInstances = (await readStore(neighbour, 'instances/')).records;
   neighbourWrites = await watchWrites(neighbour);
   watchedSince = performance.now();
   watchedAt = Date.now();
@@ -279,13 +282,21 @@ test('an idle cluster writes nothing but heartbeats', async () => {
   const isLate = ({ path, value }: { path: string; value: string }): boolean =>
     /^(reports\/[^/]+\/calls|history)$/.test(path) ||
     (/(^|\/)events\//.test(path) && value !== '' && Date.parse((JSON.parse(value) as { last_at: string }).last_at) < watchedAt);
+  // The controller also copies the heartbeat into each instance every five minutes, and a busy machine takes that long to get here.
+  const isInstanceHeartbeat = ({ path, value }: { path: string; value: string }): boolean => {
+    const known = neighbourInstances.get(path);
+    if (known === undefined || value === '') return false;
+    neighbourInstances.set(path, value);
+    const timeOf = (record: string): number => Date.parse((JSON.parse(record) as { last_heartbeat: string }).last_heartbeat);
+    return bare(known) === bare(value) && timeOf(value) - timeOf(known) >= 300_000;
+  };
   const before = new Map<string, string>();
   const odd = writes.filter((write) => {
     const known = before.get(write.path);
     if (write.type === 'put') before.set(write.path, bare(write.value));
     const heartbeat =
       write.type === 'put' && /^nodes\/|^reports\/[^/]+\/node$/.test(write.path) && (known === undefined || known === bare(write.value));
-    return !heartbeat && !isLate(write);
+    return !heartbeat && !isInstanceHeartbeat(write) && !isLate(write);
   });
   assert.deepEqual(odd, [], 'writes that are no heartbeat of a node');
   assert.ok(writes.filter(({ path }) => path.endsWith('/calls')).length <= 1, 'the seen calls are reported once');

@@ -22,6 +22,7 @@ export interface Group {
 
 /** Each of these files has the machine to itself. */
 export const heavy = [
+  'controller/dashboard/pages.real.test.ts',
   'e2e/load/load.real.test.ts',
   'e2e/machines/cables.real.test.ts',
   'e2e/machines/moves.real.test.ts',

@@ -208,13 +208,17 @@ export async function raw(docker: Docker, size: number): Promise<number> {
   const containers = await Promise.all(Array.from({ length: size }, (_, at) => rawOne(docker, network.name, `${network.base}.${10 + at}`)));
   const taken = (performance.now() - begin) / 1000;
   await Promise.all(containers.map((container) => container.remove({ force: true })));
-  await docker.getNetwork(network.name).remove();
   return taken;
 }
 
+/** The network stays until the engine stops: Docker may refuse to remove one whose containers were removed in parallel (moby#42119). */
 async function rawNetwork(docker: Docker): Promise<{ name: string; base: string }> {
+  const name = 'photoncloud-bench-raw';
+  const [existing] = await docker.listNetworks({ filters: { name: [name] } });
+  const gateway = existing?.IPAM?.Config?.[0]?.Gateway;
+  if (gateway) return { name, base: gateway.replace(/\.1$/, '') };
   for (let number = 0; ; number++) {
-    const [name, base] = ['photoncloud-bench-raw', `10.214.${number}`];
+    const base = `10.214.${number}`;
     const config = [{ Subnet: `${base}.0/24`, Gateway: `${base}.1` }];
     try {
       await docker.createNetwork({ Name: name, Driver: 'bridge', IPAM: { Driver: 'default', Config: config } });

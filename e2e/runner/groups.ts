@@ -27,6 +27,7 @@ export const heavy = [
   'e2e/machines/cables.real.test.ts',
   'e2e/machines/moves.real.test.ts',
   ...['faults', 'floods', 'grpc', 'large', 'soak'].map((name) => `mesh-agent/${name}.real.test.ts`),
+  'src/package/package.real.test.ts',
 ];
 
 /** Only one of these files runs at a time. */

@@ -221,6 +221,8 @@ async function main(): Promise<void> {
   const files = filesOrExit(names);
   if (names.some(isTier) && files.some(needsRealParts) && !isRoot)
     throw new Error('the tests on real parts need root: namespaces, limits and other users');
+  // Many systems give users the umask 002, and the agent distrusts a directory to which a group can write.
+  process.umask(0o022);
   const save = startRecording();
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();

@@ -38,7 +38,6 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
   // The real one takes seconds on a busy disk.
   writeFileSync(join(root, 'sync'), '#!/bin/sh\n', { mode: 0o755 });
   process.env['PATH'] = `${root}:${programs}`;
-  t.mock.method(process as { getuid: () => number }, 'getuid', () => 0);
   const shop = join(root, 'shop');
   const saved = new Map(Object.entries(backups).map(([name, files]) => [snapshotPathOf(join(shop, name)), files]));
   const app = { service: 'web', slot: 0, run: { image: 'built' } };
@@ -53,7 +52,7 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
   });
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
   const grantOf = () => ({ service: 'web', access: parts.flat().map((name) => `write:${join(shop, name)}`) });
-  const copies = new Copies({ clock, named: undefined, ceiling: undefined, marks, usersOf: () => [], grantOf });
+  const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf: () => [], grantOf });
   t.mock.method(copies, 'unused', async () => undefined);
   const [scratch, pullImage] = [new Scratch(copies, marks, undefined), t.mock.fn(async () => undefined)];
   const tools: Partial<BackupContext> = { clock, copies, marks, scratch, pullImage, ordersOf: () => orders };

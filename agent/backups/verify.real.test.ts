@@ -26,7 +26,7 @@ function appOn(t: TestContext) {
   sh("for name in app cache; do sqlite3 $name.db 'CREATE TABLE rows (n)'; done; head -c 4096 /dev/urandom >bolt.db");
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
   const [usersOf, grantOf] = [() => [], () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`] })];
-  const copies = new Copies({ clock, named: undefined, ceiling: undefined, marks, usersOf, grantOf });
+  const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
   const scratch = new Scratch(copies, marks, undefined);
   // Without Docker there is no named volume, so the copies of SQLite go beside the directory.
   const create = scratch.create.bind(scratch);

@@ -27,7 +27,6 @@ async function setUp(t: TestContext) {
   });
   await writeFile(join(root, 'rsync'), '', { mode: 0o755 });
   process.env['PATH'] = `${root}:${path}`;
-  t.mock.method(process as { getuid: () => number }, 'getuid', () => 0);
   const directoryOf = (name: string): string => join(root, 'volumes', name);
   /** The pool of each volume that the engine knows. */
   const pools = new Map<string, string | undefined>();
@@ -45,7 +44,7 @@ async function setUp(t: TestContext) {
   };
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
   const tools = { marks, usersOf: () => [], grantOf: () => undefined, orderOf: () => undefined, pullImage: async () => undefined };
-  const copies = new Copies({ ...tools, named, clock: new SimulatedClock(), ceiling: undefined });
+  const copies = new Copies({ ...tools, named, clock: new SimulatedClock(), ceiling: undefined, isRoot: true });
   const options: Partial<ReceiverOptions> = { ...tools, copies, scratch: new Scratch(copies, marks, named), servesApi: true };
   const handlers = { receive: new Receiver(options as ReceiverOptions), revert: revertHandler(copies, marks) };
   return {

@@ -22,6 +22,8 @@ export interface CopiesOptions extends Pick<OrderTools, 'grantOf' | 'marks' | 'u
   /** Undefined if no enabled driver has named volumes. */
   named: VolumeDirectories | undefined;
   ceiling: Ceiling;
+  /** Whether the agent runs as root. Only root can read all files of an app, and keep their owners. */
+  isRoot: boolean;
 }
 
 /** A directory that is open. */
@@ -46,7 +48,7 @@ export class Copies {
   /** Calls `use` with the directory of a copy; resolves with undefined if there is none. Throws `policy_refused` and `mount_missing`. */
   async withDirectory<T>(volume: OrderVolume, use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined> {
     const { source } = volume;
-    if (process.getuid?.() !== 0) throw unusable(source, 'the agent is not root');
+    if (!this.#options.isRoot) throw unusable(source, 'the agent is not root');
     if (source.startsWith('/')) return this.#withPath(volume, false, use);
     const found = await this.#find(source);
     if (!found) return undefined;
